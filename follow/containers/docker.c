@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Decodes the Docker Engine API. Podman serves it too, but names bridges only in its own API. */
+/* Decodes the Docker Engine API. Podman serves it too, but names bridges and a NIC's further
+ * addresses only in its own API, where a container has the same form. */
 #include "follow/containers/containers.h"
 #include "common/base/word_list.h"
 
-#define ID_DIGITS 64
+#define ID_DIGITS  64
+#define DOCKER_API ""
+#define PODMAN_API "/v4.0.0/libpod"
 #define SWARM_REFUSAL                                                                         \
 	"this host is a node of a Docker Swarm, whose tasks dfw cannot filter and its guard " \
 	"cuts off: leave the Swarm, or do without the follower (--undo)"
@@ -18,14 +21,14 @@ static bool is_container_id(const char *id)
 }
 
 /* Returns NULL if the id is not valid. */
-static const char *container_path(struct arena *arena, const char *id)
+static const char *container_path(struct arena *arena, const char *api, const char *id)
 {
 	if (!is_container_id(id))
 		return NULL;
-	return arena_printf(arena, "/containers/%s/json", id);
+	return arena_printf(arena, "%s/containers/%s/json", api, id);
 }
 
-static struct engine_change decode_event(struct arena *arena, const json_t *event)
+static struct engine_change decode_event(struct arena *arena, const char *api, const json_t *event)
 {
 	const char *type = TEXT_AT(event, "Type"), *action = TEXT_AT(event, "Action");
 	const char *id = TEXT_AT(event, "Actor", "ID");
@@ -34,21 +37,44 @@ static struct engine_change decode_event(struct arena *arena, const json_t *even
 		/* In a network event, Docker's "Actor" is the network, and an attribute names the
 		 * container. Podman's "Actor" is the container itself. */
 		id = json_text_or(JSON_AT(event, "Actor", "Attributes"), "container", id);
-		return (struct engine_change){.container = container_path(arena, id)};
+		return (struct engine_change){.container = container_path(arena, api, id)};
 	}
 	if (streq(type, "container") && word_listed(CONTAINER_ACTIONS, action))
-		return (struct engine_change){.container = container_path(arena, id)};
+		return (struct engine_change){.container = container_path(arena, api, id)};
 	return (struct engine_change){.everything = streq(type, "network")};
+}
+
+static struct engine_change decode_docker_event(struct arena *arena, const json_t *event)
+{
+	return decode_event(arena, DOCKER_API, event);
+}
+
+static struct engine_change decode_podman_event(struct arena *arena, const json_t *event)
+{
+	return decode_event(arena, PODMAN_API, event);
 }
 
 /* ---- The overview ---------------------------------------------------------------------------- */
 
-static bool decode_list(struct arena *arena, const json_t *answer, struct engine_overview *overview)
+static bool decode_list(struct arena *arena, const char *api, const json_t *answer,
+			struct engine_overview *overview)
 {
 	EACH_ELEMENT (container, answer)
 		strings_add(arena, &overview->containers,
-			    container_path(arena, TEXT_AT(container, "Id")));
+			    container_path(arena, api, TEXT_AT(container, "Id")));
 	return json_is_array(answer);
+}
+
+static bool decode_docker_list(struct arena *arena, const json_t *answer,
+			       struct engine_overview *overview)
+{
+	return decode_list(arena, DOCKER_API, answer, overview);
+}
+
+static bool decode_podman_list(struct arena *arena, const json_t *answer,
+			       struct engine_overview *overview)
+{
+	return decode_list(arena, PODMAN_API, answer, overview);
 }
 
 static bool decode_docker_networks(struct arena *arena, const json_t *answer,
@@ -144,6 +170,14 @@ static struct container_nic decode_nic(struct arena *arena, const char *network,
 
 	add_address(arena, &nic, TEXT_AT(json, "IPAddress"));
 	add_address(arena, &nic, TEXT_AT(json, "GlobalIPv6Address"));
+	/* Docker's --link-local-ip */
+	EACH_ELEMENT (address, JSON_AT(json, "IPAMConfig", "LinkLocalIPs"))
+		add_address(arena, &nic, string_or(json_string_value(address), ""));
+	/* Podman gives an address in each subnet of a network. */
+	EACH_ELEMENT (address, JSON_AT(json, "SecondaryIPAddresses"))
+		add_address(arena, &nic, TEXT_AT(address, "Addr"));
+	EACH_ELEMENT (address, JSON_AT(json, "SecondaryIPv6Addresses"))
+		add_address(arena, &nic, TEXT_AT(address, "Addr"));
 	return nic;
 }
 
@@ -216,11 +250,11 @@ const struct engine docker_engine = {
 		(const struct engine_request[]){
 			{"/networks", .decode = decode_docker_networks},
 			{"/networks/bridge", .decode = decode_endpoints, .is_optional = true},
-			{"/containers/json?all=1", .decode = decode_list},
+			{"/containers/json?all=1", .decode = decode_docker_list},
 			{}},
 	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth???????"}, {}},
 	.rootless_files = "/run/user/*/docker.pid",
-	.decode_event = decode_event,
+	.decode_event = decode_docker_event,
 	.decode_container = decode_container,
 };
 
@@ -230,8 +264,8 @@ const struct engine podman_engine = {
 	.events_path = "/events",
 	.requests =
 		(const struct engine_request[]){
-			{"/v4.0.0/libpod/networks/json", .decode = decode_podman_networks},
-			{"/containers/json?all=1", .decode = decode_list},
+			{PODMAN_API "/networks/json", .decode = decode_podman_networks},
+			{"/containers/json?all=1", .decode = decode_podman_list},
 			{}},
 	/* netavark lets the kernel number its veths. */
 	.guards = (const struct port_guard[]){{.bridge = "*", .ports = "veth[0-9]"},
@@ -241,6 +275,6 @@ const struct engine podman_engine = {
 					      {}},
 	.allows_device_names = true,
 	.rootless_files = "/run/user/*/libpod/tmp/pause.pid",
-	.decode_event = decode_event,
+	.decode_event = decode_podman_event,
 	.decode_container = decode_container,
 };

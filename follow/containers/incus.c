@@ -267,6 +267,21 @@ static void decode_dfw_keys(struct arena *arena, const json_t *config, bool is_t
 		container->first_nic = first_nic_of(container);
 }
 
+/* With a route of its choice, a tenant could send from any address. */
+static void ignore_routes(struct arena *arena, struct container *container)
+{
+	list_for_each (nic, &container->nics) {
+		if (nic->routes.nr == 0)
+			continue;
+		strings_add(arena, &container->warnings,
+			    arena_printf(arena,
+					 "the routes of its NIC \"%.64s\" are ignored in a "
+					 "restricted project",
+					 nic->key));
+		nic->routes.nr = 0;
+	}
+}
+
 /* Returns "UUID@PROJECT". The UUID alone is not unique, since `incus import` preserves it.
  * Characters that an id must not contain become '_', which occurs in no project's name. */
 static const char *instance_id(struct arena *arena, const char *project, const char *uuid)
@@ -312,10 +327,8 @@ static bool decode_container(struct arena *arena, const struct engine_overview *
 	if (project->is_restricted || !is_here)
 		list_for_each (nic, &container->nics)
 			nic->chosen_dev = NULL;
-	/* With a route of its choice, a tenant could send from any address. */
 	if (project->is_restricted)
-		list_for_each (nic, &container->nics)
-			nic->routes.nr = 0;
+		ignore_routes(arena, container);
 	record_copy(string_map, arena, &container->tags, &project->tags);
 	add_user_keys(arena, &container->tags, LABEL_TAG, config);
 	container_add_tag(arena, &container->tags, CONTAINER_TAG, "name", name);

@@ -112,9 +112,14 @@ static struct string_list *read_addresses(struct arena *arena, const struct xml_
 
 	if (ips->nr > 0)
 		return without_lengths(arena, ips);
-	xml_for_each_child (parameter, xml_child(interface, "filterref"))
-		if (streq(xml_attribute(parameter, "name"), "IP"))
-			strings_add(arena, ips, xml_attribute(parameter, "value"));
+	xml_for_each_child (parameter, xml_child(interface, "filterref")) {
+		const char *value = xml_attribute(parameter, "value");
+
+		/* A filter may list the source of DHCP and of probes, which dfw allows anyway. */
+		if (word_listed("IP IPV6", xml_attribute(parameter, "name")) &&
+		    !word_listed("0.0.0.0 ::", value))
+			strings_add(arena, ips, value);
+	}
 	return without_lengths(arena, ips);
 }
 

@@ -10,7 +10,8 @@
 	F(u32, number, OPERATOR, "the N of lxc.net.N")                           \
 	F(string, mac, OPERATOR, "in lower case", .required = true)              \
 	F(string, dev, OPERATOR, "its device on the host", .required = true)     \
-	F(string_list, ips, OPERATOR, "its configured addresses")
+	F(string_list, ips, OPERATOR, "its configured addresses")                \
+	F(string_list, routes, OPERATOR, "the prefixes that the host routes to it")
 RECORD_DECLARE(lxc_nic, LXC_NIC_FIELDS);
 RECORD_DEFINE(lxc_nic, LXC_NIC_FIELDS);
 
@@ -21,10 +22,17 @@ static void put_lxc_nic(struct follow *follow, struct arena *arena, struct lxc_n
 
 	if (!has_text(profile))
 		profile = "default";
+	/* A vport with routes no longer learns, and the container would lose its own address. */
+	if (nic->ips.nr == 0 && nic->routes.nr > 0) {
+		strings_add(arena, &object.warnings,
+			    "its routes are ignored, since it has no ipv4.address or ipv6.address");
+		nic->routes.nr = 0;
+	}
 	*list_push(arena, &object.vports) = (struct wanted_vport){
 		.id = arena_printf(arena, "%s/%u", nic->guest, nic->number),
 		.name = nic_vport_name(arena, nic->container, nic->number),
 		.place = GUEST_RUNS_HERE,
+		.routes = nic->routes,
 		.settings = {.dev = nic->dev,
 			     .macs = strings_of(arena, nic->mac),
 			     .ips = &nic->ips,

@@ -5,6 +5,8 @@
 #include <dfw/vport.h>
 
 #include "common/base/addr.h"
+#include "common/base/word_list.h"
+#include "libdfw/model/vports/vport.h"
 #include "follow/proxmox/pve.h"
 #include "import/netdb_names.h"
 #include "policy/analyse/tenant_values.h"
@@ -111,6 +113,33 @@ static struct string_list *read_addresses(const struct guest_reader *reader, uns
 	for (size_t i = 0; i < strings_size(assigned); i++)
 		add_address(reader->arena, ips, assigned->items[i]);
 	return ips;
+}
+
+static bool has_family(const struct string_list *ips, bool v6)
+{
+	list_for_each (ip, ips)
+		if ((strchr(*ip, ':') != NULL) == v6)
+			return true;
+	return false;
+}
+
+/* Under the default profile, a fixed address of one family ends the learning for both. */
+static void warn_of_dynamic_addresses(const struct guest_reader *reader, unsigned int nic,
+				      const char *net, const struct string_list *ips)
+{
+	const char *line = string_or(numbered_setting(reader, "ipconfig", nic), net);
+
+	for (int v6 = 0; v6 < 2 && ips->nr > 0; v6++) {
+		const char *key = v6 ? "ip6" : "ip", *value = option(reader, line, key);
+
+		if (word_listed("dhcp auto", value) && !has_family(ips, v6))
+			strings_add(reader->arena, &reader->object->warnings,
+				    arena_printf(reader->arena,
+						 "net%u has %s=%s beside a fixed address, so its "
+						 "vport must learn: name a profile= that has "
+						 "`learn-addresses on`",
+						 nic, key, value));
+	}
 }
 
 struct guarded {
@@ -418,6 +447,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	}
 	if (streq(guest->node, cluster->node))
 		vport.place = GUEST_DEFINED_HERE;
+	if (!cluster->rules && !cluster->only_ipam && streq(cluster->profile, DEFAULT_PROFILE))
+		warn_of_dynamic_addresses(reader, nic, net, vport.settings.ips);
 	unfiltered = cluster->rules && add_nic_rules(reader, &vport, nic, net);
 	vport.settings.vlans = follow_vlans(arena, read_vlans(reader, net, unfiltered));
 	*list_push(arena, &reader->object->vports) = vport;

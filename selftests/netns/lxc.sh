@@ -116,6 +116,13 @@ hooked_up() {
 it "the container starts again with another device, and has its vport there" hooked_up
 new() { stop "$C"1 && ctl vport del "$C"1 >/dev/null && start "$C"1 && guarded && enforced; }
 it "a new container gets a vport by its configuration" new
+routed() {
+    local config=$TMP/lxc/${C}1/config
+    stop "$C"1 && echo 'lxc.net.0.veth.ipv4.route = 10.78.0.0/24' >>"$config" && start "$C"1 &&
+        ctl -j vport list | jq -e '.[0].ips == ["10.77.0.1", "10.78.0.0/24"]' >/dev/null &&
+        sed -i '/route/d' "$config" || because "${FAIL_REASON:-$(ctl vport list)}"
+}
+it "its vport has the prefixes that the host routes to it" routed
 second_nic() {
     local config=$TMP/lxc/${C}1/config lines
     ctl vport set "$C"1 --tag +env=test >/dev/null && stop "$C"1 || return 1

@@ -51,7 +51,8 @@ static inline const char *engine_path(const struct played_container *c)
 	if (engine.kind == INCUS)
 		return engine_text("/1.0/instances/%s%s", c->name,
 				   c->is_tenant ? "?project=t" : "");
-	return engine_text("/containers/%064x/json", c->id);
+	return engine_text("%s/containers/%064x/json",
+			   engine.kind == PODMAN ? "/v4.0.0/libpod" : "", c->id);
 }
 
 /* Sends an event, with Docker's or Incus's name of the action. */
