@@ -28,6 +28,9 @@
 #define FOLLOW_IFINDEX_TAG "dfw-ifindex"
 /* The name of a VM that gets other ids at each start. Its quarantine goes by that name. */
 #define FOLLOW_VM_TAG "dfw-vm"
+/* The addresses that the platform would give to the guest if it asked, joined by '+'. The vport
+ * learns them once the guest uses them, whatever its profile. Until then they belong to nobody. */
+#define FOLLOW_OFFER_TAG "dfw-offer"
 /* Vports of one host with the same value of this tag are siblings. */
 #define SIBLINGS_TAG "dfw-siblings"
 

@@ -470,6 +470,8 @@ DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct d
 	if (bits && bits < DFW_ADDR_BITS)
 		return config->address_flags[i] & DFW_ADDRESS_ONCE_USED ? OWNED_ONCE_USED
 									: OWNED_WITHIN;
+	if (config->address_flags[i] & DFW_ADDRESS_OFFERED)
+		return OWNED_ONCE_USED;
 	if (config->address_flags[i] & DFW_ADDRESS_PENDING)
 		return OWNED_TOO | OWNED_PENDING;
 	return bits || config->address_flags[i] ? OWNED_TOO : OWNED_ALONE;

@@ -58,6 +58,33 @@ static bool holds_address(const struct vport_info *vport, const struct address_c
 	       is_in_claims_space(claim, &settings->networks);
 }
 
+const struct vport_info *find_address_holder(const struct vport_task *task, const char *address)
+{
+	struct vport_pass *pass = task->pass;
+	const struct vport_index *indexes[] = {pass->here, vports_elsewhere(pass)};
+	const struct address_claim claim = {
+		.task = task, .settings = &task->nic->wanted.settings, .address = address};
+
+	for (size_t i = 0; i < ARRAY_SIZE(indexes); i++) {
+		dict_for_each (vport, &indexes[i]->by_name) {
+			const struct vport_status *status = &vport->status;
+			const bool runs = status->attached && !status->cluster.lost &&
+					  !status->cluster.ended &&
+					  status->state != VPORT_STATE_UNKNOWN;
+			const bool has_learned =
+				lists_address(&status->learned_ips, &claim) &&
+				is_in_claims_space(&claim, &status->settings.networks);
+
+			if (vport == task->vport || (indexes[i] != pass->here && !runs) ||
+			    streq(existing_id(pass->here, vport), task->nic->wanted.id))
+				continue;
+			if (has_learned || holds_address(vport, &claim))
+				return vport;
+		}
+	}
+	return NULL;
+}
+
 static bool is_operators_address(const struct vport_info *holder, const struct address_claim *claim)
 {
 	const struct vport_settings platforms =

@@ -68,7 +68,12 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                     \
 	F(boolean, has_own_ips, VIEWER, "it never gets the `ips` of its object",                  \
 	  .omit_empty = true)                                                                     \
-	F(boolean, keeps_ips, VIEWER, "its first addresses stay, too", .omit_empty = true)        \
+	F(boolean, offers_ips, VIEWER, "its `ips` are a pod's, which the guest may not use",      \
+	  .omit_empty = true)                                                                     \
+	F(string_list, reported_ips, VIEWER, "with `offers_ips`: those that it probably uses",    \
+	  .omit_empty = true)                                                                     \
+	F(optional_string, former_id, VIEWER, "its id until its migration has ended",             \
+	  .omit_empty = true)                                                                     \
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 

@@ -7,7 +7,12 @@
  *	source pod	the VM's	the VM's	standby		the VM's
  *	target pod	standby		the VM's, held	the VM's	standby
  *
- * This file exchanges the two, so that nic.c and dfwsyncd see a device that comes or goes. */
+ * This file exchanges the two, so that nic.c and dfwsyncd see a device that comes or goes.
+ *
+ * With IPAM each pod has new addresses. A bridged guest gets them only when it next asks the pod's
+ * DHCP server, usually at a reboot. Until then it uses those of an earlier pod, which the IPAM
+ * regards as free. So the VM's vport has the addresses that the guest uses, and those of its pod
+ * are only an offer (FOLLOW_OFFER_TAG). Once dfwd has learned one, it replaces the former. */
 #include "ops/cluster/migration_records.h"
 #include "common/base/clock.h"
 #include "libdfw/model/vports/vm.h"
@@ -152,21 +157,136 @@ bool launcher_must_be_closed(const struct vport_task *task)
 	       lists_overlap(wanted->settings.ips, &vm->status.settings.ips);
 }
 
-struct string_list *launcher_ips(const struct vport_task *task, const struct vport_info *own)
+static bool has_family_of(const struct string_list *addresses, const char *address)
 {
-	const struct string_list *given = task->nic->wanted.settings.ips;
-	const struct vport_settings written = existing_platform_settings(task->arena, own);
+	list_for_each (one, addresses)
+		if (!strchr(*one, ':') == !strchr(address, ':'))
+			return true;
+	return false;
+}
+
+/* Adds the addresses of those families that the pod has, and that `ips` lacks so far. */
+static void fill_families(const struct vport_task *task, struct string_list *ips,
+			  const struct string_list *addresses)
+{
+	const struct string_list before = *ips;
+
+	list_for_each (address, addresses)
+		if (has_family_of(task->nic->wanted.settings.ips, *address) &&
+		    !has_family_of(&before, *address))
+			strings_add(task->arena, ips, *address);
+}
+
+/* Returns the addresses that the VM's vport shows the guest to use. */
+static struct string_list *ips_in_use(const struct vport_task *task, const struct vport_info *vm)
+{
+	const struct vport_settings written = existing_platform_settings(task->arena, vm);
+	char *offer = arena_strdup(task->arena, string_or(existing_tag(vm, FOLLOW_OFFER_TAG), ""));
 	struct string_list *ips = strings_new(task->arena);
 
-	strings_extend(task->arena, ips, &written.ips);
-	ips->nr = MIN(ips->nr, given->nr);
-	list_for_each (ip, given)
-		if (!string_list_has(ips, *ip))
-			strings_add(task->arena, ips, *ip);
+	while (offer) {
+		const char *address = strsep(&offer, "+");
+
+		if (string_list_has(&vm->status.learned_ips, address))
+			strings_add(task->arena, ips, address);
+	}
+	fill_families(task, ips, &written.ips);
 	return ips;
 }
 
+/* Returns the vport that knows best what the guest uses, or NULL. The guest may reboot on the
+ * source while its memory is copied. */
+static const struct vport_info *find_vms_vport(const struct vport_task *task,
+					       const struct vport_info *own)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct vport_info *source = NULL;
+
+	if (!wanted->in_launcher)
+		return NULL;
+	if (wanted->place == GUEST_ELSEWHERE)
+		source = dict_get(&vports_elsewhere(task->pass)->by_id, wanted->id);
+	if (source)
+		return source;
+	/* At the VM's start, and after a migration into another namespace, the id changes. */
+	if (own && existing_tag(own, FOLLOW_VM_TAG))
+		return own;
+	return NULL;
+}
+
+/* Returns the value of FOLLOW_OFFER_TAG, with as many addresses as fit, or NULL for none. */
+static const char *join_offer(struct arena *arena, struct string_list *offer)
+{
+	while (offer->nr > 0 && strlen(strings_joined(arena, offer, "+")) >= SPEC_TAG_BYTES)
+		offer->nr--;
+	return offer->nr > 0 ? strings_joined(arena, offer, "+") : NULL;
+}
+
+const char *launcher_choose_ips(struct vport_task *task, const struct vport_info *own,
+				struct vport_update *settings)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct vport_info *vm = find_vms_vport(task, own);
+	struct string_list *used = vm ? ips_in_use(task, vm) : strings_new(task->arena);
+	const size_t nr_known = used->nr;
+	struct string_list offer = {};
+	const char *warning = NULL;
+
+	fill_families(task, used, &wanted->reported_ips);
+	fill_families(task, used, wanted->settings.ips);
+	settings->ips = strings_new(task->arena);
+	for (size_t i = 0; i < used->nr; i++) {
+		const char *address = used->items[i];
+		const struct vport_info *holder = NULL;
+
+		if (i >= nr_known)
+			holder = find_address_holder(task, address);
+		strings_add(task->arena, holder ? &offer : settings->ips, address);
+		if (holder && wanted->in_launcher)
+			warning = arena_printf(
+				task->arena,
+				"its VM cannot use ip %s while vport %s has it: restart either VM",
+				address, holder->name);
+	}
+	list_for_each (address, wanted->settings.ips)
+		if (!string_list_has(used, *address))
+			strings_add(task->arena, &offer, *address);
+	task->offer = join_offer(task->arena, &offer);
+	return warning;
+}
+
 /* ---- The migration --------------------------------------------------------------------------- */
+
+static bool needs_former_id(struct vport_pass *pass, const struct wanted_vport *wanted)
+{
+	const struct vport_info *here = dict_get(&pass->here->by_id, wanted->former_id);
+
+	if (dict_has(&pass->here->by_id, wanted->id))
+		return false;
+	if (!here)
+		return find_anywhere(pass, wanted->former_id) != NULL;
+	return wanted->place == GUEST_ELSEWHERE || here->status.held || !here->status.attached;
+}
+
+/* Afterwards the NIC finds the vport by its device, and gives it the new id: see
+ * find_predecessor(). */
+void launchers_keep_former_ids(struct vport_pass *pass)
+{
+	LIST_OF(struct nic *) arriving = {};
+
+	dict_for_each (nic, &pass->nics)
+		if (nic->wanted.former_id && needs_former_id(pass, &nic->wanted))
+			*list_push(&pass->arena, &arriving) = nic;
+	list_for_each (nic, &arriving) {
+		struct wanted_vport *wanted = &(*nic)->wanted;
+
+		dict_remove(&pass->nics, wanted->id);
+		wanted->id = wanted->former_id;
+		dict_put(&pass->nics, wanted->id, *nic);
+		if (wanted->place != GUEST_ELSEWHERE)
+			pass->must_repeat = true;
+	}
+}
 
 int launcher_renew_preparation(const struct vport_task *task)
 {

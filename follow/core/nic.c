@@ -266,7 +266,7 @@ static int close_replaced(const struct vport_task *task)
 }
 
 /* Writes the vport, in quarantine if the NIC must not have its MAC or lacks its rules. */
-static int check_and_write(const struct vport_task *task, const struct vport_info *own)
+static int check_and_write(struct vport_task *task, const struct vport_info *own)
 {
 	struct wanted_vport wanted = task->nic->wanted;
 	const bool finds_device_by_mac = task->vport && !has_text(wanted.settings.dev);
@@ -278,8 +278,8 @@ static int check_and_write(const struct vport_task *task, const struct vport_inf
 	if (wanted.standby_for && launcher_must_be_closed(task))
 		return vport_task_close(task);
 	wanted.settings.profile = profile_for_addresses(task, own);
-	if (wanted.keeps_ips && own && streq(existing_tag(own, FOLLOW_ID_TAG), wanted.id))
-		wanted.settings.ips = launcher_ips(task, own);
+	if (wanted.offers_ips)
+		warning = launcher_choose_ips(task, own, &wanted.settings);
 	if (!fault)
 		fault = rules_fault(task);
 	else if (!finds_device_by_mac)

@@ -55,6 +55,9 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 	remove_tag(out->tags, IP_OWNER_TAG);
 	if (task->nic->ip_owner)
 		tags_add(task->arena, out->tags, IP_OWNER_TAG, task->nic->ip_owner);
+	remove_tag(out->tags, FOLLOW_OFFER_TAG);
+	if (task->offer)
+		tags_add(task->arena, out->tags, FOLLOW_OFFER_TAG, task->offer);
 	remove_tag(out->tags, FOLLOW_VM_TAG);
 	if (launcher_vm(task) && !task->nic->wanted.standby_for)
 		tags_add(task->arena, out->tags, FOLLOW_VM_TAG, launcher_vm(task));

@@ -299,6 +299,7 @@ static int reconcile_from_list(struct vport_pass *pass)
 		return r;
 	}
 	dict_clear(&follow->vports.outcomes);
+	launchers_keep_former_ids(pass);
 	dict_for_each_key (name, &follow->vports.with_device)
 		if (!dict_has(&pass->here->by_name, name))
 			dict_remove(&follow->vports.with_device, name);

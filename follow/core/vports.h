@@ -77,6 +77,7 @@ struct vport_task {
 	struct vport_edit_arguments base;
 	/* a running container was renamed, so its vport is replaced by one with the new name */
 	bool is_renamed;
+	const char *offer; /* the value of FOLLOW_OFFER_TAG, or NULL */
 };
 
 /* ---- vport_index.c --------------------------------------------------------------------------- */
@@ -138,6 +139,9 @@ static inline bool filters_host(const struct vport_update *settings)
 
 /* Returns the profile for the task's NIC. `own` is its vport on any host, or NULL. */
 const char *profile_for_addresses(const struct vport_task *task, const struct vport_info *own);
+/* Returns another vport that has the address in the space of the task's NIC, or NULL. Those of
+ * other hosts count only while their guests run. */
+const struct vport_info *find_address_holder(const struct vport_task *task, const char *address);
 /* Removes the addresses that belong to others from the settings of the task's NIC. `own` is its
  * vport on any host, or NULL. Returns a warning, or NULL if the NIC keeps all its addresses. */
 const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
@@ -225,8 +229,13 @@ bool launcher_succeeds(const struct vport_task *task, const struct vport_info *h
 int launcher_free_device(const struct vport_task *task);
 /* Whether a standby vport would have a MAC or an address of its VM, or bypass its quarantine. */
 bool launcher_must_be_closed(const struct vport_task *task);
-/* Returns the first addresses of the NIC's vport `own`, followed by those of the NIC. */
-struct string_list *launcher_ips(const struct vport_task *task, const struct vport_info *own);
+/* For a NIC with `offers_ips`: sets settings->ips to the addresses that the guest uses, and
+ * task->offer to the other ones of its pod. `own` is its vport on any host, or NULL. Returns a
+ * warning, or NULL. */
+const char *launcher_choose_ips(struct vport_task *task, const struct vport_info *own,
+				struct vport_update *settings);
+/* Gives each NIC its `former_id` for as long as the vport of that id has yet to arrive. */
+void launchers_keep_former_ids(struct vport_pass *pass);
 /* Prepares the migration of the task's held vport again, if that is needed. Returns 0 or fail(). */
 int launcher_renew_preparation(const struct vport_task *task);
 /* Notes that the NIC arrives without a vport. */

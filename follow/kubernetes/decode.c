@@ -168,9 +168,13 @@ static struct followed_addresses_map pod_addresses(struct arena *arena, const js
 	add_addresses(arena, string_lists_at(&lists, POD_NETWORK),
 		      JSON_AT(object, "status", "podIPs"), "ip");
 	EACH_ELEMENT (nic, nics) {
-		const char *network = kube_qualify_network(arena, object, TEXT_AT(nic, "name"));
+		const char *name = TEXT_AT(nic, "name");
+		const char *network = kube_qualify_network(arena, object, name);
+		/* A pod may have a secondary network as its default one. */
+		const bool is_pod_network =
+			json_is_true(JSON_AT(nic, "default")) && !strchr(name, '/');
 
-		if (network && !json_is_true(JSON_AT(nic, "default")))
+		if (network && !is_pod_network)
 			add_reported(arena, string_lists_at(&lists, network), JSON_AT(nic, "ips"));
 	}
 	return kube_sorted_lists(arena, &lists);
@@ -286,22 +290,6 @@ static const char *vm_network(struct arena *arena, const json_t *object, const j
 	return kube_qualify_network(arena, object, TEXT_AT(entry, "multus", "networkName"));
 }
 
-static struct followed_addresses_map vm_addresses(struct arena *arena, const json_t *object)
-{
-	const json_t *statuses = JSON_AT(object, "status", "interfaces");
-	struct string_lists addresses = {};
-
-	EACH_ELEMENT (entry, JSON_AT(object, "spec", "networks")) {
-		const json_t *status = element_named(statuses, TEXT_AT(entry, "name"));
-		const char *network = vm_network(arena, object, entry);
-
-		if (network)
-			add_reported(arena, string_lists_at(&addresses, network),
-				     JSON_AT(status, "ipAddresses"));
-	}
-	return kube_sorted_lists(arena, &addresses);
-}
-
 /* Describes an element of spec.networks. */
 static struct kube_vm_nic vm_nic(struct arena *arena, const json_t *object, const json_t *entry)
 {
@@ -313,9 +301,12 @@ static struct kube_vm_nic vm_nic(struct arena *arena, const json_t *object, cons
 		JSON_AT(entry, "pod") || json_is_true(JSON_AT(entry, "multus", "default"));
 	struct kube_vm_nic nic = {
 		.id = arena_printf(arena, "%s/%s", TEXT_AT(object, "metadata", "uid"), hashed),
+		.network = vm_network(arena, object, entry),
+		.behind_nat = JSON_AT(spec, "masquerade") || JSON_AT(spec, "passtBinding"),
 		.bridged = JSON_AT(spec, "bridge") != NULL,
 	};
 
+	add_reported(arena, &nic.ips, JSON_AT(status, "ipAddresses"));
 	/* The status describes the source pod, which may still have a name such as net1. */
 	strings_add(arena, &nic.interfaces, json_text(status, "podInterfaceName"));
 	if (!is_primary)
@@ -323,7 +314,7 @@ static struct kube_vm_nic vm_nic(struct arena *arena, const json_t *object, cons
 	else if (nic.interfaces.nr == 0)
 		strings_add(arena, &nic.interfaces, "eth0");
 	/* The pod network sees the guest's MAC with `bridge`, but not with `masquerade`. */
-	if (nic.bridged || vm_network(arena, object, entry)) {
+	if (nic.bridged || (nic.network && !nic.behind_nat)) {
 		add_mac(arena, &nic.macs, TEXT_AT(spec, "macAddress"));
 		add_mac(arena, &nic.macs, TEXT_AT(status, "mac"));
 	}

@@ -147,12 +147,32 @@ static bool must_have_vport(const struct translation *t, const struct kube_pod *
 	       is_isolated_by(t, &t->cluster_policies, pod, network);
 }
 
+/* Whether the pod has a vport for its addresses in this network. Those of its eth0 are reported
+ * for both the pod network and a secondary one if Multus has put that in place of the other. */
+static bool has_vport_for(const struct translation *t, const struct kube_pod *pod,
+			  const struct followed_addresses_entry *network)
+{
+	const struct string_list *pod_ips = kube_list_at(&pod->addresses, POD_NETWORK);
+	const char *address = strings_first(&network->value);
+
+	if (kube_is_attached(t, pod, network->key))
+		return true;
+	if (!pod_ips || !string_list_has(pod_ips, address))
+		return false;
+	dict_for_each (nic, dict_get(&t->nics_of, pod->key))
+		if (kube_pod_of(t->store, nic) && streq(nic->interface, "eth0") &&
+		    string_list_has(&nic->ips, address) &&
+		    (streq(network->key, POD_NETWORK) || streq(nic->network, POD_NETWORK)))
+			return true;
+	return false;
+}
+
 static void report_unfiltered_nics(struct translation *t, const struct kube_pod *pod)
 {
 	list_for_each (network, &pod->addresses) {
 		struct string_list *texts = &t->draft.object.warnings;
 
-		if (network->value.nr == 0 || kube_is_attached(t, pod, network->key) ||
+		if (network->value.nr == 0 || has_vport_for(t, pod, network) ||
 		    !network_has_policies(t, pod->namespace, network->key))
 			continue;
 		if (must_have_vport(t, pod, network->key))

@@ -82,6 +82,8 @@ RECORD_DECLARE(kube_host_port, KUBE_HOST_PORT_FIELDS);
 	F(boolean, finished, VIEWER, "it has succeeded or failed", READ_BY(pod_has_finished))      \
 	F(optional_string, vm, VIEWER, "the VirtualMachineInstance that owns it", READ_BY(pod_vm)) \
 	F(string, vm_uid, VIEWER, "the UID of that owner", READ_BY(pod_vm_uid))                    \
+	F(optional_string, migration, VIEWER, "set if KubeVirt has made it as a target",           \
+	  FROM("/metadata/labels/kubevirt.io~1migrationJobUID"))                                   \
 	F(string_map, tags, VIEWER, "its name and labels", READ_BY(pod_tags))                      \
 	F(followed_addresses_map, addresses, VIEWER, "by network", READ_BY(pod_addresses))         \
 	F(kube_named_port_list, ports, VIEWER, "sorted by name", READ_BY(pod_named_ports))         \
@@ -89,27 +91,33 @@ RECORD_DECLARE(kube_host_port, KUBE_HOST_PORT_FIELDS);
 	  READ_BY(pod_host_ports))
 RECORD_DECLARE(kube_pod, KUBE_POD_FIELDS);
 
-#define KUBE_VM_NIC_FIELDS(F)                                                            \
-	F(string, id, VIEWER, "the id of its vport", BUILT)                              \
-	F(string_list, interfaces, VIEWER, "the names that it may have in a pod", BUILT) \
-	F(string_list, macs, VIEWER, "the guest's, if the network can see them", BUILT)  \
+#define KUBE_VM_NIC_FIELDS(F)                                                              \
+	F(string, id, VIEWER, "the id of its vport", BUILT)                                \
+	F(string_list, interfaces, VIEWER, "the names that it may have in a pod", BUILT)   \
+	F(string_list, macs, VIEWER, "the guest's, if the network can see them", BUILT)    \
+	F(optional_string, network, VIEWER, "NULL: the pod network", BUILT)                \
+	F(boolean, behind_nat, VIEWER, "the network sees only the pod's addresses", BUILT) \
+	F(string_list, ips, VIEWER, "those in the VM's status", BUILT)                     \
 	F(boolean, bridged, VIEWER, "only the guest uses the pod's interface", BUILT)
 RECORD_DECLARE(kube_vm_nic, KUBE_VM_NIC_FIELDS);
 
 /* A VirtualMachineInstance of KubeVirt. */
-#define KUBE_VM_FIELDS(F)                                                                      \
-	F(followed_addresses_map, addresses, VIEWER, "by network, as its guest reports them",  \
-	  READ_BY(vm_addresses))                                                               \
-	F(kube_vm_nic_list, nics, VIEWER, "its NICs", READ_BY(vm_nics))                        \
-	F(string, uid, VIEWER, "its UID", FROM("/metadata/uid"))                               \
-	F(string, created, VIEWER, "when it was created", FROM("/metadata/creationTimestamp")) \
-	F(string_list, pods, VIEWER, "the UIDs of its pods; sorted", READ_BY(vm_pods))         \
-	F(string, node, VIEWER, "where it runs", FROM("/status/nodeName"))                     \
-	F(string, source_node, VIEWER, "of its latest migration",                              \
-	  FROM("/status/migrationState/sourceNode"))                                           \
-	F(string, source_pod, VIEWER, "likewise", FROM("/status/migrationState/sourcePod"))    \
-	F(string, target_node, VIEWER, "likewise", FROM("/status/migrationState/targetNode"))  \
-	F(string, target_pod, VIEWER, "likewise", FROM("/status/migrationState/targetPod"))    \
+#define KUBE_VM_FIELDS(F)                                                                         \
+	F(kube_vm_nic_list, nics, VIEWER, "its NICs", READ_BY(vm_nics))                           \
+	F(string, uid, VIEWER, "its UID", FROM("/metadata/uid"))                                  \
+	F(string, created, VIEWER, "when it was created", FROM("/metadata/creationTimestamp"))    \
+	F(string_list, pods, VIEWER, "the UIDs of its pods; sorted", READ_BY(vm_pods))            \
+	F(string, node, VIEWER, "where it runs", FROM("/status/nodeName"))                        \
+	F(string, source_node, VIEWER, "of its latest migration",                                 \
+	  FROM("/status/migrationState/sourceNode"))                                              \
+	F(string, source_pod, VIEWER, "likewise", FROM("/status/migrationState/sourcePod"))       \
+	F(string, target_node, VIEWER, "likewise", FROM("/status/migrationState/targetNode"))     \
+	F(string, target_pod, VIEWER, "likewise", FROM("/status/migrationState/targetPod"))       \
+	F(string, source_uid, VIEWER, "likewise, if it joins two instances",                      \
+	  FROM("/status/migrationState/sourceState/virtualMachineInstanceUID"))                   \
+	F(string, target_uid, VIEWER, "likewise",                                                 \
+	  FROM("/status/migrationState/targetState/virtualMachineInstanceUID"))                   \
+	F(boolean, completed, VIEWER, "that has ended", FROM("/status/migrationState/completed")) \
 	F(boolean, failed, VIEWER, "that has failed", FROM("/status/migrationState/failed"))
 RECORD_DECLARE(kube_vm, KUBE_VM_FIELDS);
 

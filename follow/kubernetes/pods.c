@@ -129,6 +129,21 @@ static void override_claims(struct string_lists *claims,
 			*string_lists_at(claims, network->key) = network->value;
 }
 
+/* Without IPAM, only the VM's status has its addresses. With IPAM, both it and the pod's status
+ * name those of the latest pod. After a migration the guest may not use these, and another may. */
+static void claim_for_vm(struct arena *arena, struct string_lists *claims,
+			 const struct kube_pod *pod, const struct kube_vm *vm)
+{
+	list_for_each (nic, &vm->nics) {
+		if (!nic->network)
+			continue;
+		if (strings_size(kube_list_at(&pod->addresses, nic->network)) == 0)
+			strings_extend(arena, string_lists_at(claims, nic->network), &nic->ips);
+		else if (pod->migration && !nic->behind_nat)
+			dict_remove(claims, nic->network);
+	}
+}
+
 static void find_addresses(struct translation *t, const struct kube_pod *pod)
 {
 	_cleanup_counted_ struct pod_addresses *addresses = counted_new(struct pod_addresses);
@@ -144,14 +159,13 @@ static void find_addresses(struct translation *t, const struct kube_pod *pod)
 	}
 	addresses->attached = kube_sorted_lists(arena, &attached);
 
-	/* Later sources override earlier ones: a VM's own report, which is the only source without
-	 * IPAM; the pod's status; and the CNI plugin, which knows the addresses first. */
-	if (vm && !pod->finished) {
-		counted_hold(arena, vm);
-		override_claims(&claims, &vm->addresses);
-	}
+	/* Later sources override earlier ones. The CNI plugin knows the addresses first. */
 	counted_hold(arena, pod);
 	override_claims(&claims, &pod->addresses);
+	if (vm && !pod->finished) {
+		counted_hold(arena, vm);
+		claim_for_vm(arena, &claims, pod, vm);
+	}
 	override_claims(&claims, &addresses->attached);
 	addresses->claimed = kube_sorted_lists(arena, &claims);
 	dict_put_counted(&t->addresses, pod->key, addresses);

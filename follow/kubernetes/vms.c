@@ -5,7 +5,11 @@
  *   - activePods, with all pods that name the instance as their controller;
  *   - nodeName, once the first pod is ready;
  *   - migrationState with both pods' names, once the target pod is ready;
- *   - nodeName again, once the guest runs on the target; or else migrationState.failed. */
+ *   - nodeName again, once the guest runs on the target; or else migrationState.failed.
+ *
+ * A VM that migrates into another namespace or cluster has a second instance there, whose
+ * migrationState names the first. That one has its nodeName from the start, so only `completed`
+ * tells where the guest runs. */
 #include "follow/kubernetes/steps.h"
 
 const struct kube_vm *kube_vm_of(const struct translation *t, const struct kube_pod *pod)
@@ -59,12 +63,27 @@ static bool is_first_launcher(struct translation *t, const struct kube_pod *pod,
 	return may_be_launcher(pod, vm) && !has_rival(t, pod, vm);
 }
 
+/* Whether the instance has got its guest from another instance, or waits for it. */
+static bool is_receiver(const struct kube_vm *vm)
+{
+	return *vm->source_uid && !streq(vm->source_uid, vm->uid);
+}
+
+static bool has_sent_its_guest(const struct kube_vm *vm)
+{
+	return *vm->target_uid && !streq(vm->target_uid, vm->uid) && vm->completed && !vm->failed;
+}
+
 /* Whether the VM runs in the pod, or migrates into it. */
 static bool pod_has_vm(struct translation *t, const struct kube_pod *pod, const struct kube_vm *vm)
 {
 	const char *name = strchr(pod->key, '/') + 1;
 	const bool runs_on_node = streq(pod->node, vm->node);
 
+	if (has_sent_its_guest(vm))
+		return false;
+	if (is_receiver(vm))
+		return streq(name, vm->target_pod) && !vm->failed;
 	if (streq(pod->node, vm->target_node))
 		return streq(name, vm->target_pod) && (runs_on_node || !vm->failed);
 	if (runs_on_node && *vm->source_pod)
@@ -162,25 +181,34 @@ void kube_describe_vm(struct translation *t, const struct kube_nic *nic, struct 
 	const struct kube_vm *vm = pod ? vm_of_launcher(t, pod, &nic->launcher) : NULL;
 	const struct kube_vm_nic *guest = vm ? find_vm_nic(vm, nic) : NULL;
 	const bool is_secondary = !streq(nic->network, POD_NETWORK);
+	const char *former_id = NULL;
 
 	vport->is_replaced = runs_ended_instance(t, pod, nic);
 	if (!guest)
 		return;
+	/* An address of the pod network is of no use on another node. */
+	vport->offers_ips = is_secondary && !guest->behind_nat && nic->ips.nr > 0;
+	if (is_receiver(vm))
+		former_id = arena_printf(&t->scratch, "%s%s", vm->source_uid,
+					 guest->id + strlen(vm->uid));
 	if (!pod_has_vm(t, pod, vm) || nic_is_replaced(t, pod, nic)) {
 		vport->standby_for = guest->id;
+		if (former_id && (!vm->completed || vm->failed))
+			vport->standby_for = former_id;
 		/* The guest may boot before this node has seen nodeName. */
-		if (!*vm->node && is_first_launcher(t, pod, vm))
+		if (!*vm->node && !former_id && is_first_launcher(t, pod, vm))
 			add_guests_macs(&t->scratch, vport->settings.macs, guest);
 		return;
 	}
 	vport->id = guest->id;
 	vport->in_launcher = true;
-	if (!streq(pod->node, vm->node))
+	vport->former_id = former_id;
+	if (former_id ? !vm->completed : !streq(pod->node, vm->node))
 		vport->place = GUEST_ELSEWHERE;
 	/* The pickup ignores a connection's direction, so it could bypass ClusterNetworkPolicy. */
 	vport->never_adopts = !is_secondary;
-	/* IPAM gives each pod new addresses, but the guest keeps its own until it asks again. */
-	vport->keeps_ips = is_secondary;
+	if (vport->offers_ips)
+		vport->reported_ips = guest->ips;
 	if (guest->bridged && guest->macs.nr > 0)
 		vport->settings.macs = strings_new(&t->scratch);
 	add_guests_macs(&t->scratch, vport->settings.macs, guest);
@@ -190,7 +218,7 @@ void kube_warn_of_rivals(struct translation *t, const struct kube_pod *pod)
 {
 	const struct kube_vm *vm = kube_vm_of(t, pod);
 
-	if (vm && streq(vm->node, pod->node) && !find_incumbent(t, vm) &&
+	if (vm && !is_receiver(vm) && streq(vm->node, pod->node) && !find_incumbent(t, vm) &&
 	    may_be_launcher(pod, vm) && has_rival(t, pod, vm))
 		kube_warn(t,
 			  "several pods claim the VM %s, so none has its vports: delete the false "

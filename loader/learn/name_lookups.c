@@ -256,7 +256,8 @@ static bool may_use_address(const struct dfw_vport_config *config, const struct 
 	for (uint32_t i = 0; i < config->nr_addresses; i++) {
 		const uint32_t bits = config->address_bits[i] ?: DFW_ADDR_BITS;
 
-		if (prefix_has(&config->addresses[i], bits, address))
+		if (!(config->address_flags[i] & DFW_ADDRESS_OFFERED) &&
+		    prefix_has(&config->addresses[i], bits, address))
 			return true;
 	}
 	return !has_list || !(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS);

@@ -257,6 +257,24 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 	config->spaces = spec->by_vlan;
 }
 
+/* The datapath reports an offered address when the VM uses it, and passes it once it is learned. */
+static void fill_offers(struct dfw_vport_config *config, const struct vport_spec *spec)
+{
+	struct dfw_addr offers[DFW_VPORT_ADDRESSES];
+	const size_t nr = spec_offers(spec, offers);
+
+	for (size_t i = 0; i < nr && config->nr_addresses < DFW_VPORT_ADDRESSES; i++) {
+		const uint32_t index = config->nr_addresses;
+
+		if (spec_has(spec, &offers[i]))
+			continue;
+		config->nr_addresses++;
+		config->addresses[index] = offers[i];
+		config->address_bits[index] = DFW_ADDR_BITS;
+		config->address_flags[index] = DFW_ADDRESS_ONCE_USED | DFW_ADDRESS_OFFERED;
+	}
+}
+
 static void fill_vport_prefixes(const struct revision *revision, size_t of,
 				struct dfw_vport_config *config)
 {
@@ -273,6 +291,7 @@ static void fill_vport_prefixes(const struct revision *revision, size_t of,
 		if (!revision_has_prefix(revision, of, prefix))
 			config->address_flags[index] = DFW_ADDRESS_ONCE_USED;
 	}
+	fill_offers(config, spec);
 }
 
 /* A tenant's rules do not count: it is warned itself if they have no effect. */

@@ -15,6 +15,7 @@
 #include "loader/kernel/maps.h"
 #include "loader/serve/flow_usage.h"
 #include "loader/state/instance.h"
+#include "loader/state/listener.h"
 
 #define MAX_DROPS  8 /* of each vport */
 #define RECENT_S   3600
@@ -195,6 +196,9 @@ static enum harm harm_of(struct judged_drop *drop)
 	const struct dfw_event *event = &drop->packet->event;
 	const bool is_multicast = drop->packet->frame[0] & 1;
 
+	/* The pod may send before its vport is known to be a VM's, so the log cannot hide all. */
+	if (drop_is_launchers(drop->packet, drop->vport->spec))
+		return HARM_NONE;
 	if (drop_is_by_setting(event))
 		return harm_of_setting(drop);
 	switch (event->reason) {

@@ -13,11 +13,13 @@
 #include "common/base/addr.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/pins/drop_log.h"
+#include "libdfw/pins/wire.h"
 #include "loader/state/instance.h"
 #include "loader/state/listener.h"
 #include "common/base/log.h"
 #include "libdfw/model/vports/remote_list.h"
 #include "loader/state/vports.h"
+#include "policy/followed.h"
 
 #define ETHERTYPE_IP6	     0x86dd
 #define ETHERTYPE_RARP	     0x8035
@@ -162,6 +164,33 @@ static bool is_announcement(const struct dfw_packet_event *packet)
 	       memcmp(sender, source, 6) == 0 && memcmp(target, source, 6) == 0;
 }
 
+/* KubeVirt gives the bridges of a launcher addresses in 169.254.75.0/24, for its DHCP server. */
+static bool is_launchers_address(const uint8_t ipv4[4])
+{
+	static const uint8_t subnet[] = {169, 254, 75};
+
+	return memcmp(ipv4, subnet, sizeof(subnet)) == 0;
+}
+
+bool drop_is_launchers(const struct dfw_packet_event *packet, const struct vport_spec *spec)
+{
+	struct wire_packet wire;
+	struct start_up read;
+	struct dfw_addr used;
+
+	if (packet->event.direction != DFW_OUT || spec_takes_mac(spec, packet->event.mac) ||
+	    !tags_get(spec->tags, spec->nr_tags, FOLLOW_VM_TAG))
+		return false;
+	wire = wire_packet_read(packet);
+	if (wire.arp_sender)
+		return is_launchers_address(wire.arp_sender);
+	if (wire.ip.family == AF_INET)
+		return wire.ip.protocol == IPPROTO_IGMP ||
+		       is_launchers_address(wire.ip.source.bytes + 12);
+	read = read_start_up(packet);
+	return vm_starts_up(packet, &read, &used);
+}
+
 static struct drop_log *drops;
 
 /* A failure is not fatal: enforcement does not depend on this log. */
@@ -189,6 +218,8 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 		return true;
 	/* The VM's broadcasts from its new host reach the device that it leaves behind. */
 	if (vport && vport->spec->leaving && packet->event.reason == DFW_REASON_OWN_MAC)
+		return true;
+	if (vport && drop_is_launchers(packet, vport->spec))
 		return true;
 	if (!vport || !is_ipv6_start_up(packet, vport->spec, &used))
 		return false;

@@ -52,6 +52,13 @@ struct drop_recorder {
 	const struct remote_vports *remote;
 };
 
+struct vport_spec;
+
+/* Whether the frame is one that the pod around a VM of KubeVirt sends by itself: its bridge starts
+ * IPv6, joins multicast groups and answers the guest's DHCP, from MACs that change with each pod.
+ * No station outside the pod needs these frames. */
+bool drop_is_launchers(const struct dfw_packet_event *packet, const struct vport_spec *spec);
+
 /* Records dropped packets for `dfwctl drops`. Its context is a struct drop_recorder. */
 extern const struct listener listener_drop_log;
 

@@ -51,7 +51,7 @@ static int find_end_vport(const struct vport_spec *spec, void *data)
 		return 0;
 	if (exact ||
 	    (end->is_address && !end->vport.name[0] && spec_has_within(spec, &end->address) &&
-	     !streq(spec->name, end->other->given))) {
+	     !spec_is_offered(spec, &end->address) && !streq(spec->name, end->other->given))) {
 		end->vport = *spec;
 		end->vport.nr_tags = 0;
 	}

@@ -178,6 +178,8 @@ static void describe_addresses(const struct dfw_vport_config *config, struct are
 		uint32_t bits = config->address_bits[i];
 		char text[PREFIX_TEXT_LEN];
 
+		if (config->address_flags[i] & DFW_ADDRESS_OFFERED)
+			continue;
 		if (!bits)
 			bits = DFW_ADDR_BITS;
 		prefix_format(address, bits, text);

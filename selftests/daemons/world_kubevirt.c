@@ -28,11 +28,12 @@ static struct node {
 	bool is_paused;
 } nodes[NODES];
 
-static void put(const char *resource, const char *name, const char *metadata, const char *body)
+static void put_in(const char *namespace, const char *resource, const char *name,
+		   const char *metadata, const char *body)
 {
 	const char *object = text(
 		"{'metadata': {%s 'namespace': '%s', 'name': '%s', 'resourceVersion': '%zu'}, %s}",
-		metadata, streq(resource, "namespaces") ? "" : "x", name, changes.nr + 1, body);
+		metadata, namespace, name, changes.nr + 1, body);
 
 	*list_push(&arena, &changes) = (struct change){text("/%s?", resource), object};
 }
@@ -120,6 +121,7 @@ static struct pod {
 	const char *name;
 	int node;
 	uint32_t ifindex;
+	int ip;
 } source, target;
 
 static uint32_t bridges[NODES];
@@ -129,12 +131,25 @@ static struct vm {
 	const char *name, *vport, *migration;
 	bool masquerades;
 	const char *active_pod;
-	int restarts; /* each makes an instance with another UID */
+	int restarts;	       /* each makes an instance with another UID */
+	int status_ip;	       /* that of its latest pod, whatever the guest uses */
+	const char *namespace; /* NULL: x */
+	int mac;	       /* 0: GUEST */
 } vm;
+
+static const char *own_namespace(void)
+{
+	return string_or(vm.namespace, "x");
+}
+
+static void put(const char *resource, const char *name, const char *metadata, const char *body)
+{
+	put_in(own_namespace(), resource, name, metadata, body);
+}
 
 static const char *uid_of(const char *name)
 {
-	return text("u-%s-%d", name, vm.restarts);
+	return text("u-%s-%s%d", name, own_namespace(), vm.restarts);
 }
 
 static void put_vm(const char *node, const char *outcome)
@@ -143,10 +158,12 @@ static void put_vm(const char *node, const char *outcome)
 	    text("'uid': '%s', 'creationTimestamp': 'p0',", uid_of(vm.name)),
 	    text("'spec': {'networks': [{'name': 'a', %s}], 'domain': {'devices': {'interfaces': "
 		 "[{'name': 'a', '%s': {}}]}}}, 'status': {'nodeName': '%s', 'interfaces': "
-		 "[{'name': 'a', 'podInterfaceName': 'n', 'mac': '02:00:00:00:77:01'}], "
+		 "[{'name': 'a', 'podInterfaceName': 'n', 'mac': '02:00:00:00:77:%02x', "
+		 "'ipAddresses': [%s]}], "
 		 "'migrationState': {%s %s}, 'activePods': {%s}}",
-		 vm.masquerades ? "'pod': {}" : "'multus': {'networkName': 'lan'}",
-		 vm.masquerades ? "masquerade" : "bridge", node, vm.migration, outcome,
+		 vm.masquerades ? "'pod': {}" : "'multus': {'networkName': 'x/lan'}",
+		 vm.masquerades ? "masquerade" : "bridge", node, vm.mac ? vm.mac : GUEST,
+		 vm.status_ip ? text("'10.77.0.%d'", vm.status_ip) : "", vm.migration, outcome,
 		 vm.active_pod ? text("'%s': 'h0'", vm.active_pod) : ""));
 	settle();
 }
@@ -173,7 +190,7 @@ static struct pod plug_pod(int node, int mac, int ip, const char *wanted)
 {
 	static int last = 100;
 	_cleanup_close_ int fd = socket(AF_UNIX, SOCK_SEQPACKET, 0);
-	struct pod pod = {text("p%d", ++last), node, 0};
+	struct pod pod = {text("p%d", ++last), node, 0, ip};
 	struct sockaddr_un to = {.sun_family = AF_UNIX};
 	char answer[DFW_CNI_BYTES] = "";
 	const char *request;
@@ -182,10 +199,10 @@ static struct pod plug_pod(int node, int mac, int ip, const char *wanted)
 	on(node);
 	pod.ifindex = kernel_add_device_of(pod.name, "veth", bridges[node]);
 	request = with_quotes(text(
-		"{'container': '%s', 'interface': 'n', 'namespace': 'x', 'pod': '%s', 'network': "
+		"{'container': '%s', 'interface': 'n', 'namespace': '%s', 'pod': '%s', 'network': "
 		"'%s', 'dev': '%s', 'ifindex': %u, 'ips': [%s], 'mac': '02:00:00:00:77:%02x'}",
-		pod.name, pod.name, vm.masquerades ? "default" : "x/lan", pod.name, pod.ifindex,
-		ip ? text("'10.77.0.%d'", ip) : "", mac));
+		pod.name, own_namespace(), pod.name, vm.masquerades ? "default" : "x/lan", pod.name,
+		pod.ifindex, ip ? text("'10.77.0.%d'", ip) : "", mac));
 	snprintf(to.sun_path, sizeof(to.sun_path), DFW_CNI_SOCKET, host->instance);
 	CHECK(connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 &&
 	      send(fd, request, strlen(request), 0) > 0);
@@ -226,6 +243,7 @@ static void begin_migration(int mac, int ip)
 
 static void report_arrival(void)
 {
+	vm.status_ip = target.ip;
 	put_vm(text("h%d", target.node), ", 'completed': true");
 }
 
@@ -321,6 +339,7 @@ static void start_vm(const char *name, bool masquerades, int ip)
 	put_vm("", "");
 	source = start_pod(0, GUEST, ip);
 	vm.vport = text("x:%s%s", source.name, masquerades ? "" : ":n");
+	vm.status_ip = ip;
 	put_vm("h0", "");
 	open_flows();
 }
@@ -473,7 +492,7 @@ static void test_outages(void)
 
 static void test_addresses(void)
 {
-	TEST("with IPAM the guest keeps its address, and may take that of its latest pod")
+	TEST("with IPAM the guest keeps its address, and that of its latest pod is an offer")
 	{
 		start_vm("ipam", false, GUEST);
 		for (int ip = GUEST; ip <= 3; ip++) {
@@ -481,7 +500,7 @@ static void test_addresses(void)
 			switch_over();
 		}
 		CHECK(shows(text("-j vport show %s", vm.vport),
-			    "{'ips':['10.77.0.1','10.77.0.3']}"));
+			    "{'ips':['10.77.0.1'],'tags':{'dfw-offer':'10.77.0.3'}}"));
 	}
 	TEST("a copy of three hours loses nothing")
 	{
@@ -535,14 +554,18 @@ static void test_addresses(void)
 	{
 		for (int masquerades = 0; masquerades < 2; masquerades++) {
 			end_pod(&source);
-			vm = (struct vm){
-				text("far%d", masquerades), NULL, "", masquerades, NULL, 0};
-			source = (struct pod){"far", 9, 0};
+			vm = (struct vm){.name = text("far%d", masquerades),
+					 .migration = "",
+					 .masquerades = masquerades,
+					 .status_ip = GUEST};
+			source = (struct pod){.name = "far", .node = 9};
 			put_vm("h9", "");
-			begin_migration(GUEST, GUEST);
+			begin_migration(GUEST, masquerades ? GUEST : 2);
 			enter(&target);
 			CHECK(goes_on(&tcp) == !masquerades && reaches(WIRE, GUEST, PORT));
 			report_arrival();
+			enter(&target);
+			CHECK(reaches(WIRE, GUEST, PORT));
 			CHECK(strstr(warning_of(target.node), "migrates without its flows"));
 			source = target;
 			target.ifindex = 0;
@@ -811,6 +834,278 @@ static void test_deaths(void)
 	}
 }
 
+/* ---- The guest and its pod ------------------------------------------------------------------- */
+
+/* Returns whether the guest may answer ARP for an address, at once or after dfwd has learned it. */
+static bool uses_address(const struct pod *pod, int mac, int ip)
+{
+	const struct side wire = host_side(WIRE), address = host_side(ip), guest = host_side(mac);
+	struct frame arp = frame_ethernet(&guest, &wire, 0x0806);
+
+	frame_arp(&arp, 2, guest.mac, address.ip4, wire.mac, wire.ip4);
+	for (int i = 0; i < 4; i++) {
+		on(pod->node);
+		if (device_passes(pod->ifindex, false, &arp))
+			return true;
+		idle(1, 600);
+	}
+	return false;
+}
+
+/* A DHCP client first probes for its new address (RFC 5227). */
+static void probe_address(const struct pod *pod, int mac, int ip)
+{
+	static const uint8_t none[6];
+	const struct side address = host_side(ip), guest = host_side(mac);
+	struct frame arp = frame_ethernet(&guest, &guest, 0x0806);
+
+	memset(arp.bytes, 0xff, sizeof(guest.mac));
+	frame_arp(&arp, 1, guest.mac, none, none, address.ip4);
+	on(pod->node);
+	CHECK(device_passes(pod->ifindex, false, &arp));
+	idle(1, 600);
+}
+
+/* A VM of the random test, with the address that its guest has got at its last boot. */
+struct leased_vm {
+	struct vm vm;
+	struct pod pod;
+	int lease;
+};
+
+static bool is_pods_address(const struct leased_vm *all, size_t nr, int ip)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (all[i].pod.ip == ip)
+			return true;
+	return false;
+}
+
+static bool is_leased(const struct leased_vm *all, size_t nr, int ip)
+{
+	for (size_t i = 0; i < nr; i++)
+		if (all[i].lease == ip)
+			return true;
+	return false;
+}
+
+#define FIRST_LEASE 20
+
+static size_t roll(size_t sides)
+{
+	static unsigned int seed = 1;
+
+	return (size_t)rand_r(&seed) % sides;
+}
+
+static void migrate_with_ipam(struct leased_vm *all, size_t nr, struct leased_vm *one)
+{
+	int lowest_free = FIRST_LEASE;
+
+	while (is_pods_address(all, nr, lowest_free))
+		lowest_free++;
+	vm = one->vm;
+	source = one->pod;
+	begin_migration(2, lowest_free);
+	CHECK(uses_address(&source, vm.mac, one->lease));
+	complete_migration();
+	one->vm = vm;
+	one->pod = source;
+}
+
+static void check_leases(const struct leased_vm *all, size_t nr)
+{
+	for (size_t i = 0; i < nr; i++) {
+		const struct leased_vm *one = &all[i], *other = &all[(i + 1) % nr];
+
+		CHECK(uses_address(&one->pod, one->vm.mac, one->lease));
+		CHECK(!uses_address(&one->pod, one->vm.mac, other->lease));
+		CHECK(shows(text("-j vport show %s", one->vm.vport),
+			    text("{'ips':['10.77.0.%d'],'learned_ips':[]}", one->lease)));
+	}
+	CHECK_TEXT(warning_of(0), "");
+	CHECK_TEXT(warning_of(1), "");
+}
+
+static void test_leases(void)
+{
+	struct leased_vm all[3] = {};
+	const size_t nr = ARRAY_SIZE(all);
+
+	TEST("a drain moves each VM, although its new pod gets the address of the VM before it")
+	{
+		for (size_t i = 0; i < nr; i++) {
+			const int ip = FIRST_LEASE + (int)i;
+
+			vm = (struct vm){
+				.name = text("leased%zu", i), .migration = "", .mac = ip + 20};
+			put_vm("", "");
+			source = start_pod(0, vm.mac, ip);
+			vm.vport = text("x:%s:n", source.name);
+			vm.status_ip = ip;
+			put_vm("h0", "");
+			all[i] = (struct leased_vm){vm, source, ip};
+		}
+		for (size_t i = 0; i < nr; i++)
+			migrate_with_ipam(all, nr, &all[i]);
+		check_leases(all, nr);
+	}
+	TEST("a new VM whose pod gets a guest's address starts without it, and that is reported")
+	{
+		vm = (struct vm){.name = "late", .migration = "", .mac = 50};
+		put_vm("", "");
+		source = start_pod(0, vm.mac, all[2].lease);
+		put_vm("h0", "");
+		CHECK(strstr(warning_of(0), all[2].vm.vport));
+		CHECK(!uses_address(&source, vm.mac, all[2].lease));
+		CHECK(!uses_address(&source, vm.mac, 99));
+		end_pod(&source);
+		idle(10, 600);
+		check_leases(all, nr);
+	}
+	TEST("through random reboots and migrations, each guest has just the address that it uses")
+	{
+		for (int step = 0; step < 14 && check_state.ok; step++) {
+			struct leased_vm *one = &all[step < 3 ? (size_t)step : roll(nr)];
+
+			if (!is_leased(all, nr, one->pod.ip) && (step < 3 || roll(2))) {
+				one->lease = one->pod.ip;
+				probe_address(&one->pod, one->vm.mac, one->lease);
+				CHECK(uses_address(&one->pod, one->vm.mac, one->lease));
+				idle(4, 3000);
+			} else {
+				migrate_with_ipam(all, nr, one);
+			}
+			check_leases(all, nr);
+		}
+		source.ifindex = 0;
+		for (size_t i = 0; i < nr; i++) {
+			vm = all[i].vm;
+			end_pod(&all[i].pod);
+		}
+	}
+}
+
+/* Sends a frame from the MAC of the launcher's bridge, and returns whether the VM is ready. */
+static bool is_ready_after(const struct frame *frame)
+{
+	on(source.node);
+	device_passes(source.ifindex, false, frame);
+	idle(2, 1000);
+	on(source.node);
+	CHECK(dfwctl(text("-j vport readiness %s", vm.vport)) >= 0);
+	return !strstr(printed, "source-mac");
+}
+
+static void test_launchers_frames(void)
+{
+	TEST("the launcher's own frames are no obstacle to readiness, but a guest's other MAC is")
+	{
+		const struct side bridge = host_side(60), wire = host_side(WIRE);
+		static const uint8_t server[] = {169, 254, 75, 10};
+		struct frame own = frame_ethernet(&bridge, &wire, 0x0806), forged = own;
+
+		start_vm("trial", false, GUEST);
+		operate("vport set", "--mode monitor");
+		frame_arp(&own, 1, bridge.mac, server, wire.mac, wire.ip4);
+		frame_arp(&forged, 1, bridge.mac, bridge.ip4, wire.mac, wire.ip4);
+		CHECK(is_ready_after(&own));
+		CHECK(!is_ready_after(&forged));
+		operate("vport set", "--mode enforce");
+		on(source.node);
+		CHECK(!device_passes(source.ifindex, false, &own));
+	}
+}
+
+/* ---- Migrations into another namespace ------------------------------------------------------- */
+
+static struct vm sender;
+
+static void put_both_instances(const char *outcome)
+{
+	const struct vm receiver = vm;
+
+	put_vm(text("h%d", target.node), outcome);
+	vm = sender;
+	vm.migration = receiver.migration;
+	put_vm(text("h%d", source.node), outcome);
+	vm = receiver;
+}
+
+static void begin_migration_to(const char *namespace, int ip)
+{
+	const char *source_uid = uid_of(vm.name);
+
+	sender = vm;
+	vm.namespace = namespace;
+	vm.restarts++;
+	vm.status_ip = 0;
+	vm.migration = text("'sourceState': {'virtualMachineInstanceUID': '%s'}", source_uid);
+	put_vm("", "");
+	target = start_pod(!source.node, GUEST, ip);
+	put_vm(text("h%d", target.node), "");
+	vm.migration = text("%s, 'targetState': {'virtualMachineInstanceUID': '%s'}, 'sourceNode': "
+			    "'h%d', 'sourcePod': '%s', 'targetNode': 'h%d', 'targetPod': '%s'",
+			    vm.migration, uid_of(vm.name), source.node, source.name, target.node,
+			    target.name);
+	put_both_instances("");
+}
+
+static void complete_migration_to_namespace(void)
+{
+	const struct vm receiver = vm;
+
+	vm.status_ip = target.ip;
+	put_both_instances(", 'completed': true");
+	vm = sender;
+	end_pod(&source);
+	vm = receiver;
+	source = target;
+	target.ifindex = 0;
+	idle(10, 600);
+	check_owner(&source);
+	CHECK(shows(text("-j vport show %s", vm.vport),
+		    text("{'vm_id':'kubernetes/%s/%s','tags':{'k8s:namespace':'%s'}}", vm.namespace,
+			 vm.name, vm.namespace)));
+	CHECK(strstr(printed, uid_of(vm.name)));
+}
+
+static void test_namespaces(void)
+{
+	TEST("a failed migration into another namespace leaves the VM as it was")
+	{
+		start_vm("mover", false, GUEST);
+		begin_migration_to("y", 2);
+		put_both_instances(", 'completed': true, 'failed': true");
+		end_pod(&target);
+		vm = sender;
+		idle(10, 600);
+		check_owner(&source);
+		check_flows(&source);
+	}
+	TEST("a VM takes its MAC, address and flows into another namespace, and migrates on there")
+	{
+		begin_migration_to("y", 2);
+		check_flows(&source);
+		check_flows(&target);
+		complete_migration_to_namespace();
+		check_flows(&source);
+		begin_migration(GUEST, 3);
+		switch_over();
+	}
+	TEST("it cannot leave a quarantine that way")
+	{
+		operate("quarantine", "");
+		begin_migration_to("x", 2);
+		enter(&target);
+		CHECK(!guest_announces());
+		complete_migration_to_namespace();
+		CHECK(guest_is_cut_off());
+		operate("unquarantine", "");
+		CHECK(!guest_is_cut_off());
+	}
+}
+
 static void test_open_vswitch(void)
 {
 	TEST("on Open vSwitch no device is ever open, also while the migration cannot begin")
@@ -856,15 +1151,21 @@ int main(void)
 		CHECK(enforces("tier names {\n dns: allow out to 10.77.0.53 service dns\n"
 			       "repo: allow out to fqdn repo.test service https\n"
 			       "rest: drop out service https\n}\n"));
-		put("namespaces", "x", "", "'spec': {}");
+		put_in("", "namespaces", "x", "", "'spec': {}");
+		put_in("", "namespaces", "y", "", "'spec': {}");
 		put("networkpolicies", "in", "", policy);
 		put("multi-networkpolicies", "in",
 		    "'annotations': {'k8s.v1.cni.cncf.io/policy-for': 'lan'},", policy);
+		put_in("y", "multi-networkpolicies", "in",
+		       "'annotations': {'k8s.v1.cni.cncf.io/policy-for': 'x/lan'},", policy);
 		for (int node = 0; node < NODES; node++) {
 			start_follower(node);
 			bridges[node] = kernel_add_device_of("br0", "bridge", 0);
 		}
 	}
+	test_leases();
+	test_launchers_frames();
+	test_namespaces();
 	test_restarts();
 	test_bridged_vm();
 	test_outages();

@@ -45,6 +45,10 @@ __attribute__((format(printf, 1, 2))) static void add(const char *format, ...)
 	translated_free(&now);
 }
 
+#define LAN_STATUS(is_default)                                              \
+	"'k8s.v1.cni.cncf.io/network-status': '[{\\'name\\': \\'x/lan\\', " \
+	"\\'ips\\': [\\'172.16.0.9\\'], \\'default\\': " is_default "}]'"
+
 static void add_nic(const char *namespace, const char *pod, const char *more)
 {
 	add("{'kind': 'NIC', 'namespace': '%s', 'pod': '%s', 'dev': 'veth%zu',"
@@ -673,6 +677,45 @@ static void test_secondary_networks(void)
 		CHECK_TEXT(json_text_or(vport, "profile", ""), "k8s-learns");
 		CHECK(passes("172.16.0.11", "172.16.0.2", 1) &&
 		      !passes("172.16.0.10", "172.16.0.2", 1));
+	}
+	TEST("a migrated VM on another node lends no rights to its new pod's address")
+	{
+		for (int migrated = 0; migrated < 2; migrated++) {
+			begin_cluster();
+			add_nic("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm', 'labels':"
+			    "{%s}, 'annotations': {" LAN_STATUS(
+				    "false") "}, 'ownerReferences':"
+					     "[{'kind': 'VirtualMachineInstance', 'name': 'vm'}]},"
+					     "'spec': {'nodeName': 'there'}}",
+			    migrated ? "'kubevirt.io/migrationJobUID': 'a'" : "");
+			add("{'kind': 'VirtualMachineInstance', 'metadata': {'namespace': 'x',"
+			    "'name': 'vm'}, 'spec': {'networks': [{'name': 'a', 'multus':"
+			    "{'networkName': 'lan'}}]}, 'status': {'interfaces': [{'name': 'a',"
+			    "'ipAddresses': ['172.16.0.9']}]}}");
+			add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
+			CHECK(passes("172.16.0.9", "172.16.0.2", 1) == !migrated);
+		}
+	}
+	TEST("a pod whose default network is a secondary one is filtered, and a peer, there")
+	{
+		for (int here = 0; here < 2; here++) {
+			begin_cluster();
+			add_nic("x", "db", "'network': 'x/lan', 'ips': ['172.16.0.2']");
+			add("{'kind': 'Pod', 'metadata': {'namespace': 'x', 'name': 'vm',"
+			    "'annotations': {" LAN_STATUS(
+				    "true") "}}, 'spec': {'nodeName': '%s'},"
+					    "'status': {'podIPs': [{'ip': '172.16.0.9'}]}}",
+			    here ? "here" : "there");
+			add_multi_policy("lan", "'ingress': [{'from': [{'podSelector': {}}]}]");
+			CHECK(warns("x/vm is not filtered") == here);
+			if (here)
+				add_nic("x", "vm",
+					"'network': 'x/lan', 'interface': 'eth0',"
+					"'ips': ['172.16.0.9']");
+			CHECK(!warns("x/vm is not filtered"));
+			CHECK(passes("172.16.0.9", "172.16.0.2", 1));
+		}
 	}
 	TEST("a VM has its own MAC in the pod network, unless its pod masquerades it")
 	{

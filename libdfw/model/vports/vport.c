@@ -515,12 +515,36 @@ bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
 	return addr_listed(spec->addresses, spec->nr_addresses, addr);
 }
 
+size_t spec_offers(const struct vport_spec *spec, struct dfw_addr offers[DFW_VPORT_ADDRESSES])
+{
+	const char *tag = tags_get(spec->tags, spec->nr_tags, FOLLOW_OFFER_TAG);
+	char text[SPEC_TAG_BYTES], *rest = text;
+	size_t nr = 0;
+
+	if (!tag || !spec_follower(spec))
+		return 0;
+	snprintf(text, sizeof(text), "%s", tag);
+	while (rest && nr < DFW_VPORT_ADDRESSES)
+		if (addr_parse(strsep(&rest, "+"), &offers[nr]) == 0 &&
+		    addr_is_unicast(&offers[nr]))
+			nr++;
+	return nr;
+}
+
+bool spec_is_offered(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	struct dfw_addr offers[DFW_VPORT_ADDRESSES];
+	const size_t nr = spec_offers(spec, offers);
+
+	return addr_listed(offers, nr, addr);
+}
+
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	for (size_t i = 0; i < spec->nr_prefixes; i++)
 		if (prefix_has(&spec->prefixes[i].address, spec->prefixes[i].bits, addr))
 			return true;
-	return false;
+	return spec_is_offered(spec, addr);
 }
 
 /* Returns the number of addresses that were not learned. They come first in `addresses`. */
@@ -606,7 +630,8 @@ void spec_derive_addresses(struct vport_spec *spec)
 
 bool spec_learns_by_default(const struct vport_spec *spec)
 {
-	return !spec->nr_ips && !spec->predates_learning && !spec_is_host(spec);
+	return !spec->nr_ips && !spec->predates_learning && !spec_is_host(spec) &&
+	       !tags_get(spec->tags, spec->nr_tags, FOLLOW_OFFER_TAG);
 }
 
 bool spec_learns(const struct vport_spec *spec, const struct policy *policy)

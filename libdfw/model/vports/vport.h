@@ -286,8 +286,12 @@ bool spec_takes_link_local(const struct vport_spec *spec);
 bool specs_meet(const struct vport_spec *a, const struct vport_spec *b);
 /* Whether the address is one of the vport's own `addresses`: configured, derived or learned. */
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
-/* Is the address shared, or in one of the vport's prefixes? */
+/* Is the address shared, offered, or in one of the vport's prefixes? */
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr);
+/* Writes the addresses that are offered to the VM, see FOLLOW_OFFER_TAG. Returns their number. */
+size_t spec_offers(const struct vport_spec *spec, struct dfw_addr offers[DFW_VPORT_ADDRESSES]);
+/* Whether the address is one of them. */
+bool spec_is_offered(const struct vport_spec *spec, const struct dfw_addr *addr);
 
 /* Whether the vport learns addresses if no profile has the setting `learn-addresses`. */
 bool spec_learns_by_default(const struct vport_spec *spec);
