@@ -38,7 +38,7 @@ spec:
   networks: [{name: default, pod: {}}, {name: lan, multus: {networkName: lan}}]
   domain:
     devices:
-      interfaces: [{name: default, masquerade: {}}, {name: lan, bridge: {}, macAddress: "$MAC"}]
+      interfaces: [{name: default, masquerade: {}}, {name: lan, bridge: {}}]
 END
     VM_UID=$(kube get virtualmachineinstance db -o 'jsonpath={.metadata.uid}')
 }
@@ -46,26 +46,29 @@ END
 vm_status() {
     saying kube patch virtualmachineinstance db --warnings-as-errors --type merge -p "status: {$1}"
 }
-# plugin POD TYPE MEMBERS
+# plugin POD TYPE MEMBERS [MAC]
 plugin() {
     nodes on "${NODE[$1]}" env CNI_COMMAND=ADD CNI_PATH=/opt/cni/bin "CNI_CONTAINERID=$ID-$1" \
         "CNI_NETNS=${NETNS[$1]#*/root}" "CNI_IFNAME=$NIC" \
-        "CNI_ARGS=IgnoreUnknown=1;K8S_POD_NAMESPACE=$ID;K8S_POD_NAME=$1;MAC=$MAC" \
+        "CNI_ARGS=IgnoreUnknown=1;K8S_POD_NAMESPACE=$ID;K8S_POD_NAME=$1${4:+;MAC=$4}" \
         "/opt/cni/bin/$2" <<<'{"cniVersion": "1.0.0", "name": "lan", "type": "'"$2\", $3}"
 }
-# launcher NODE: starts the pod $TARGET. Its interface has the guest's MAC, as KubeVirt requests.
+# Like a launcher, this server ends with the status 0.
+LAUNCHER="command: [sh, -c, 'trap \"exit 0\" TERM; nc -ll -p 5432 -e cat & wait']"
+# launcher NODE [MAC]: starts the pod $TARGET. The guest takes the MAC of its first pod. Later pods
+# have others, unless the VM's owner has fixed it.
 launcher() {
     local result
     TARGET=db-$((++NR_PODS))
     NODE[$TARGET]=$1
     object v1 Pod "$TARGET" "nodeName: $1, terminationGracePeriodSeconds: 1, restartPolicy: Never,
-        containers: [{name: compute, image: 'local/box:1', $ECHO_SERVER}]" \
+        containers: [{name: compute, image: 'local/box:1', $LAUNCHER}]" \
         "labels: {kubevirt.io: virt-launcher, kubevirt.io/created-by: $VM_UID,
                   kubevirt.io/migrationJobUID: job$NR_PODS},
          ownerReferences: [{apiVersion: kubevirt.io/v1, kind: VirtualMachineInstance, name: db,
                             uid: $VM_UID, controller: true}]" && are_ready "$TARGET" || return 1
     NETNS[$TARGET]=$(netns_of "$TARGET")
-    result=$(plugin "$TARGET" bridge '"bridge": "br0", "ipam": {}') &&
+    result=$(plugin "$TARGET" bridge '"bridge": "br0", "ipam": {}' "${2-}") &&
         result=$(plugin "$TARGET" dfw-cni "\"network\": \"$ID/lan\", \"prevResult\": $result") ||
         because "$result"
 }
@@ -92,9 +95,18 @@ qmp() {
         timeout 20 nc -U -N -w 10 "$TMP/$1.qmp" 2>/dev/null
 }
 qemu_is() { [[ $(qmp "$1" query-status) =~ \"status\":\ \"($2)\" ]]; }
-pod_end() {
+qemu_end() {
     [[ -z ${QEMU[$1]-} ]] || { kill -KILL "${QEMU[$1]}" && wait "${QEMU[$1]}"; } 2>/dev/null
+}
+pod_end() {
+    qemu_end "$1"
     saying kube delete pod "$1"
+}
+# The source pod of a migration stays in the API.
+pod_complete() {
+    qemu_end "$1"
+    kube exec "$1" -- sh -c 'kill 1' >/dev/null 2>&1
+    saying kube wait --for 'jsonpath={.status.phase}=Succeeded' --timeout 120s pod "$1"
 }
 
 other_node() { echo "node$((3 - ${NODE[$SOURCE]#node}))"; }
@@ -107,7 +119,8 @@ begin_copy() {
         qmp "$SOURCE" migrate-set-parameters '"max-bandwidth": 20000' >/dev/null &&
         qmp "$SOURCE" migrate "\"uri\": \"unix:$TMP/$TARGET.memory\"" >/dev/null
 }
-begin_migration() { launcher "$(other_node)" && begin_copy; }
+# begin_migration [MAC]
+begin_migration() { launcher "$(other_node)" "${1-}" && begin_copy; }
 switch_over() {
     qemu_is "$SOURCE" running || because "the copy has ended early" || return 1
     qmp "$SOURCE" migrate-set-parameters '"max-bandwidth": 1000000000' >/dev/null
@@ -115,9 +128,9 @@ switch_over() {
 }
 complete_migration() {
     vm_status "nodeName: ${NODE[$TARGET]}" && vm_status 'migrationState: {completed: true}' &&
-        vports_are_in "$TARGET" && pod_end "$SOURCE" && SOURCE=$TARGET
+        vports_are_in "$TARGET" && pod_complete "$SOURCE" && SOURCE=$TARGET
 }
-migrate() { begin_migration && switch_over && complete_migration; }
+migrate() { begin_migration "${1-}" && switch_over && complete_migration; }
 
 # ---- observations --------------------------------------------------------------------------------
 
@@ -177,7 +190,7 @@ boots() {
     ip netns attach "$LAN" "$(<"$DFW_NODES/control/pid")" && SPACES+=("$LAN") &&
         "$GUEST" image "$TMP/image" "$HERE/support/qemu/kubevirt.guest" -m virtio_pci \
             -m virtio_net -p "$netcat" -f "$netcat:/bin/nc.openbsd" &&
-        vm_create && launcher node1 && SOURCE=$TARGET &&
+        vm_create && launcher node1 $MAC && SOURCE=$TARGET &&
         vm_status "activePods: {$(kube get pod "$SOURCE" -o 'jsonpath={.metadata.uid}'): node1},
             phase: Scheduled, nodeName: node1" && qemu_start "$SOURCE" &&
         vm_status "phase: Running, interfaces: [{name: default, podInterfaceName: eth0},
@@ -238,7 +251,7 @@ must "they survive its migration, and its pod's new address answers" migrates
 finds_guest() { ip -n "$LAN" neighbour flush $IP && until_true 30 opens "$LAN" $IP 7000; }
 
 fails() {
-    begin_migration && finds_guest && vports_are_in "$TARGET" true &&
+    begin_migration $MAC && finds_guest && vports_are_in "$TARGET" true &&
         qmp "$SOURCE" migrate_cancel >/dev/null &&
         vm_status 'migrationState: {completed: true, failed: true}' &&
         until_true 60 not has_vports "$TARGET" true && all_is_kept && pod_end "$TARGET" &&
@@ -249,7 +262,7 @@ it "after a failed migration the source has the vports and all flows" fails
 is_not_claimed() {
     local node
     for node in node1 node2; do
-        launcher $node && finds_guest &&
+        launcher $node $MAC && finds_guest &&
             nsenter --net="${NETNS[$TARGET]}" ip address add $IP/24 dev "$NIC" &&
             not connects "$TARGET" $PEER 443 && pod_answers "$TARGET" && vports_are_in "$SOURCE" &&
             all_is_kept && pod_end "$TARGET" || return 1
@@ -264,7 +277,8 @@ migrates_slowly() {
 must "a slow migration keeps everything, even before KubeVirt reports its end" migrates_slowly
 
 keeps_mode() {
-    dfw "${NODE[$SOURCE]}" vport set "$VPORT" --mode monitor && migrate && opens "$LAN" $IP 7001 &&
+    dfw "${NODE[$SOURCE]}" vport set "$VPORT" --mode monitor && migrate $MAC &&
+        opens "$LAN" $IP 7001 &&
         dfw "${NODE[$SOURCE]}" vport set "$VPORT" --mode enforce && all_is_kept
 }
 it "monitor mode migrates with the VM" keeps_mode
