@@ -173,6 +173,10 @@ static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_p
 	case SCTP_INIT_ACK:
 		if (!right && !proposed)
 			return DFW_REASON_SCTP_TAG;
+		/* Each answer to a repeated INIT has another tag, and the initiator takes the first
+		 * that reaches it (5.2.3). So keep the first tag beside the latest. */
+		if (flow->state == DFW_FLOW_SCTP_COOKIE && !r->tag && r->init_tag != sctp->init_tag)
+			r->tag = r->init_tag;
 		r->init_tag = sctp->init_tag;
 		if (flow->state == DFW_FLOW_SCTP_INIT)
 			flow->state = DFW_FLOW_SCTP_COOKIE;

@@ -393,6 +393,29 @@ static void test_sctp(void)
 			CHECK_TEXT(out(sctp(&vm, &peer, v6, 22, 0, CHUNKS(AUTH, DATA))),
 				   "sctp-no-flow");
 		}
+	TEST("after a repeated INIT, the initiator may take the first or the last answer")
+	{
+		for (uint32_t taken = 21; taken <= 23; taken += 2) {
+			enforce("all: allow out service sctp\n");
+			host_forget(0);
+			for (int i = 0; i < 3; i++)
+				CHECK_TEXT(out(sctp(&vm, &peer, false, 0, 11, CHUNKS(INIT))),
+					   "passed");
+			for (uint32_t tag = 21; tag <= 23; tag++)
+				CHECK_TEXT(in(sctp(&peer, &vm, false, 11, tag, CHUNKS(INIT_ACK))),
+					   "passed");
+			CHECK_TEXT(out(sctp(&vm, &peer, false, 24, 0, CHUNKS(COOKIE_ECHO))),
+				   "sctp-tag");
+			CHECK_TEXT(out(sctp(&vm, &peer, false, taken, 0, CHUNKS(COOKIE_ECHO))),
+				   "passed");
+			CHECK_TEXT(in(sctp(&peer, &vm, false, 11, 0, CHUNKS(COOKIE_ACK))),
+				   "passed");
+			CHECK_TEXT(out(sctp(&vm, &peer, false, taken, 0, CHUNKS(DATA))), "passed");
+			CHECK_TEXT(out(sctp(&vm, &peer, false, 44 - taken, 0, CHUNKS(DATA))),
+				   "sctp-tag");
+		}
+		host_forget(0);
+	}
 }
 
 /* Both ends have two addresses: 1 is the one that the association begins with. */
