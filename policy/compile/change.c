@@ -156,116 +156,82 @@ int compiled_each_address(const struct compiled *compiled,
 
 /* ---- Vports: their rules --------------------------------------------------------------------- */
 
-/* Whether a list of operands selects or excludes one vport; compare match_vports() in compile.c. */
-struct vport_match {
-	bool in;
-	bool out;
-	bool has_addresses;
-};
-
-static struct vport_match match_vport(const struct compiler *compiler,
-				      const struct vport_query *query,
-				      const struct operand_list *list)
-{
-	struct vport_match match = {};
-	bool all = true;
-
-	list_for_each (operand, list) {
-		all &= operand->negated;
-		if (operand->negated)
-			match.out |= vport_meant(query, operand);
-		else
-			match.in |= vport_meant(query, operand);
-		match.has_addresses |=
-			!operand->negated && operand_has_addresses(compiler, operand);
-	}
-	match.in |= all;
-	return match;
-}
-
-/* Like add_entries() in compile.c. Returns whether the rule applies to the vport. *entry receives
- * the ENTRY_* flags. */
-static bool rule_entry(const struct compiler *compiler, const struct vport_query *query,
-		       const struct rule *rule, enum dfw_direction direction, uint32_t *entry)
-{
-	const struct operand_list *local =
-		operands_of(rule, direction == DFW_IN ? END_TO : END_FROM);
-	bool has_addresses = vport_has_foreign_addresses(query->vport);
-	struct vport_match match;
-
-	if (rule->direction == (direction == DFW_IN ? RULE_OUT : RULE_IN))
-		return false;
-	match = match_vport(compiler, query, &rule->tier->applied_to);
-	if (match.in && !match.out)
-		match = match_vport(compiler, query, &rule->applied_to);
-	if (!match.in || match.out)
-		return false;
-	match = end_is_mixed(compiler, local) ? (struct vport_match){.in = true}
-					      : match_vport(compiler, query, local);
-	*entry = 0;
-	if (match.in)
-		*entry |= ENTRY_OWN;
-	if (match.out)
-		*entry |= ENTRY_NOT;
-	return (match.in && !match.out) || (match.has_addresses && (has_addresses || !match.out));
-}
-
-/* Finds the existing rule set with the vport's rules of one direction, or returns -ENOTSUP. */
-static int find_ruleset(struct compiler *compiler, const struct vport_query *query,
-			enum dfw_direction direction, size_t *ruleset)
-{
-	struct set_list entries = {};
-	const struct rule_list *list;
-	uint32_t entry;
-
-	for (size_t i = 0; i < compiler->nr_rules; i++)
-		if (rule_entry(compiler, query, compiler->rules[i], direction, &entry))
-			*list_push(&compiler->scratch, &entries) =
-				(uint32_t)i << ENTRY_SHIFT | entry;
-	list = find_list(compiler, &entries, direction, query);
-	if (!list)
-		return -ENOTSUP;
-	*ruleset = list->index;
-	return 0;
-}
+/* So many vports share one pass over the rules. Their lists of rules are in memory together. */
+#define FIT_BATCH 256
 
 struct vport_fit {
 	struct compiler *compiler;
-	const struct policy_vport *vport;
-	struct compiled_vport *fit;
+	struct compiled_vport *fits; /* one for each of compiler->vports */
 };
 
-static int fit_vport(void *data)
+/* Finds the existing rule sets that have the vport's `entries`, or returns -ENOTSUP. */
+static int fit_vport(struct compiler *compiler, size_t index, struct set_list *entries,
+		     struct compiled_vport *fit)
 {
-	const struct vport_fit *job = data;
-	struct compiler *compiler = job->compiler;
-	struct compiled_vport *fit = job->fit;
-	const struct vport_query query = {
-		job->vport, arena_alloc(&compiler->scratch, compiler->policy->groups.nr)};
+	const struct vport_query query = {&compiler->vports[index], compiler->known};
 	char text[QUOTA_TEXT_LEN];
-	int r = 0;
 
-	if (profile_of_vport(compiler->policy, job->vport, &fit->profile) < 0 ||
-	    (vport_needs_spaces(job->vport) && !compiler->out->spaces))
+	if (profile_of_vport(compiler->policy, query.vport, &fit->profile) < 0 ||
+	    (vport_needs_spaces(query.vport) && !compiler->out->spaces))
 		return -ENOTSUP;
-	for (int direction = 0; direction < DFW_DIRECTIONS && r == 0; direction++)
-		r = find_ruleset(compiler, &query, (enum dfw_direction)direction,
-				 &fit->ruleset[direction]);
-	if (r < 0)
-		return r;
-	memset(fit->tier_blocks, 0, sizeof(fit->tier_blocks));
-	list_for_each (tier, &compiler->policy->tiers) {
-		const struct vport_match match =
-			match_vport(compiler, &query, &(*tier)->applied_to);
+	memset(compiler->known, 0, compiler->policy->groups.nr);
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++) {
+		const struct rule_list *list = find_list(compiler, &entries[direction],
+							 (enum dfw_direction)direction, &query);
 
-		if (tier_is_tenant(*tier) && match.in && !match.out)
-			note_tenant_tier(fit, *tier);
+		if (!list)
+			return -ENOTSUP;
+		fit->ruleset[direction] = list->index;
 	}
+	memset(fit->tier_blocks, 0, sizeof(fit->tier_blocks));
+	list_for_each (tier, &compiler->policy->tiers)
+		if (tier_is_tenant(*tier) &&
+		    bitmap_test(vport_bitmap_of_tier(&compiler->vport_index, *tier), index))
+			note_tenant_tier(fit, *tier);
 	/* Each rule set is within the limits by itself, but the host names of both directions count
 	 * together. */
 	if (vport_excess(compiler, fit, NULL, text))
 		return -ENOTSUP;
 	return 0;
+}
+
+static int fit_batch(void *data)
+{
+	const struct vport_fit *job = data;
+	struct compiler *compiler = job->compiler;
+	const size_t nr = compiler->nr_vports;
+	struct compiled_vport *all = arena_new(&compiler->scratch, struct compiled_vport, nr);
+	struct set_list *entries;
+	int r = 0;
+
+	if (vport_bitmaps_init(&compiler->vport_index, &compiler->scratch, compiler->policy,
+			       compiler->vports, nr))
+		return -ENOTSUP;
+	for (size_t i = 0; i < nr; i++)
+		all[i].vport = i;
+	entries = compile_list_entries(compiler, all, nr, NULL);
+	compiler->known = arena_alloc(&compiler->scratch, compiler->policy->groups.nr);
+	for (size_t i = 0; i < nr && r == 0; i++)
+		r = fit_vport(compiler, i, &entries[i * DFW_DIRECTIONS], &job->fits[i]);
+	return r;
+}
+
+/* Lends the vports to the compiler, in place of those that it has compiled for. */
+static int fit_in_compiler(struct compiler *compiler, const struct policy_vport *vports, size_t nr,
+			   struct compiled_vport *fits)
+{
+	const size_t nr_compiled = compiler->nr_vports;
+	int r;
+
+	compiler->vports = vports;
+	compiler->nr_vports = nr;
+	r = arena_try(fit_batch, &(struct vport_fit){compiler, fits});
+	compiler->vports = NULL;
+	compiler->nr_vports = nr_compiled;
+	compiler->vport_index = (struct vport_bitmaps){};
+	compiler->known = NULL;
+	arena_free(&compiler->scratch);
+	return r;
 }
 
 int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
@@ -275,11 +241,9 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 
 	if (nr && compiled->remote)
 		return compiled->remote->fit_vports(compiled, vports, nr, fits);
-	for (size_t i = 0; i < nr && r == 0; i++) {
-		r = arena_try(fit_vport,
-			      &(struct vport_fit){compiled->compiler, &vports[i], &fits[i]});
-		arena_free(&compiled->compiler->scratch);
-	}
+	for (size_t i = 0; i < nr && r == 0; i += FIT_BATCH)
+		r = fit_in_compiler(compiled->compiler, &vports[i], MIN(nr - i, FIT_BATCH),
+				    &fits[i]);
 	return r;
 }
 

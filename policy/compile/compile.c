@@ -165,9 +165,9 @@ struct lists_builder {
 	struct vports_match local;
 	struct vports_match applied;
 	struct vports_match confined; /* the vports to which the rule's tier is confined */
-	bool *seen;		      /* marks the groups that note_telling() has visited */
-	uint64_t *here;		      /* the bitmap of this host's vports */
-	uint32_t *positions;	      /* the index of each of these in compiled.vports */
+	bool *seen; /* marks the groups that note_telling() has visited; NULL after the compile */
+	uint64_t *here;	     /* the bitmap of the vports that get lists */
+	uint32_t *positions; /* the index of each of these among them */
 	uint64_t *selected;
 };
 
@@ -195,7 +195,7 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 	const bool mixed = end_is_mixed(compiler, local);
 	const size_t nr = compiler->nr_vports;
 
-	if (mixed)
+	if (mixed && builder->seen)
 		note_telling(compiler, local, builder->seen);
 	match_vports(compiler, local, &builder->local);
 	if (compiler->measures)
@@ -282,32 +282,31 @@ static void assign_list(struct compiler *compiler, struct compiled_vport *vport,
 	vport->ruleset[direction] = list->index;
 }
 
-static void build_lists(struct compiler *compiler)
+struct set_list *compile_list_entries(struct compiler *compiler,
+				      const struct compiled_vport *vports, size_t nr, bool *seen)
 {
 	size_t bytes = (compiler->vport_index.words + 1) * sizeof(uint64_t);
 	struct lists_builder builder = {
 		.compiler = compiler,
-		.lists = arena_new(&compiler->scratch, struct set_list,
-				   DFW_DIRECTIONS * compiler->out->nr_vports),
+		.lists = arena_new(&compiler->scratch, struct set_list, DFW_DIRECTIONS * nr),
 		.local = {.in = arena_alloc(&compiler->scratch, bytes),
 			  .out = arena_alloc(&compiler->scratch, bytes)},
 		.applied = {.in = arena_alloc(&compiler->scratch, bytes),
 			    .out = arena_alloc(&compiler->scratch, bytes)},
 		.confined = {.in = arena_alloc(&compiler->scratch, bytes),
 			     .out = arena_alloc(&compiler->scratch, bytes)},
-		.seen = arena_new(&compiler->scratch, bool, compiler->policy->groups.nr),
+		.seen = seen,
 		.here = arena_alloc(&compiler->scratch, bytes),
 		.positions = arena_new(&compiler->scratch, uint32_t, compiler->nr_vports),
 		.selected = arena_alloc(&compiler->scratch, bytes),
 	};
 
-	for (uint32_t i = 0; i < compiler->out->nr_vports; i++) {
-		bitmap_set(builder.here, compiler->out->vports[i].vport);
-		builder.positions[compiler->out->vports[i].vport] = i;
+	for (uint32_t i = 0; i < nr; i++) {
+		bitmap_set(builder.here, vports[i].vport);
+		builder.positions[vports[i].vport] = i;
 	}
-	compiler->known = arena_alloc(&compiler->scratch, compiler->policy->groups.nr);
 	for (size_t i = 0; i < compiler->nr_rules; i++) {
-		const struct rule *rule = compiler->matches[i].rule;
+		const struct rule *rule = compiler->rules[i];
 
 		if (i == 0 || compiler->rules[i - 1]->tier != rule->tier)
 			match_vports(compiler, &rule->tier->applied_to, &builder.confined);
@@ -317,11 +316,22 @@ static void build_lists(struct compiler *compiler)
 		if (rule->direction != RULE_IN)
 			add_entries(&builder, i, rule, DFW_OUT);
 	}
-	for (size_t i = 0; i < compiler->out->nr_vports; i++)
+	return builder.lists;
+}
+
+static void build_lists(struct compiler *compiler)
+{
+	const size_t nr_groups = compiler->policy->groups.nr;
+	const struct compiled *out = compiler->out;
+	struct set_list *lists =
+		compile_list_entries(compiler, out->vports, out->nr_vports,
+				     arena_new(&compiler->scratch, bool, nr_groups));
+
+	compiler->known = arena_alloc(&compiler->scratch, nr_groups);
+	for (size_t i = 0; i < out->nr_vports; i++)
 		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
-			assign_list(compiler, &compiler->out->vports[i],
-				    (enum dfw_direction)direction,
-				    &builder.lists[i * DFW_DIRECTIONS + (size_t)direction]);
+			assign_list(compiler, &out->vports[i], (enum dfw_direction)direction,
+				    &lists[i * DFW_DIRECTIONS + (size_t)direction]);
 }
 
 void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier)

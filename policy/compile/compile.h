@@ -268,6 +268,11 @@ bool operand_has_addresses(const struct compiler *compiler, const struct operand
  * flags cannot express. So every vport gets such a rule, and each rule list has its own sets for
  * it. */
 bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list);
+/* Returns the entries of the rules that apply to these of compiler->vports, at the index
+ * i * DFW_DIRECTIONS + direction, in the scratch arena. During a compile, `seen` has a zeroed flag
+ * for each group, and compiler->telling is filled. Otherwise it is NULL. */
+struct set_list *compile_list_entries(struct compiler *compiler,
+				      const struct compiled_vport *vports, size_t nr, bool *seen);
 /* Returns the list with these entries that suits the vport, or NULL. Extends `entries`, in the
  * scratch arena, to the hash key of that list. */
 struct rule_list *find_list(struct compiler *compiler, struct set_list *entries,
