@@ -200,8 +200,8 @@ enum dfw_action policy_rule_action(const struct policy *policy, uint32_t id);
 /* The number of rules in the policy's text, without defaults and built-in rules. */
 size_t policy_nr_rules(const struct policy *policy);
 
-/* The stable id of an operator's rule: FNV-1a (32 bit) over "tier/name", but never 0. A collision
- * is an error of policy_parse. The rules of tenants and those that dfw-follow generates get other
+/* The stable id of an operator's rule: FNV-1a (32 bit) over "tier/name", but never 0. A rule that
+ * collides with another, the rules of tenants and those that dfw-follow generates get other
  * ids, see language/rule_ids.c. */
 uint32_t policy_rule_id(const char *tier, const char *name);
 

@@ -13,7 +13,7 @@
 #include "libdfw/pins/view_pins.h"
 
 #define ROUND_SECONDS 300 /* the period in which the counters of all vports are read once */
-#define MAX_ENTRIES   (2 * (DFW_MAX_RULES + 1))
+#define MAX_ENTRIES   (DFW_DIRECTIONS * 110000) /* for 100,000 rules, and some earlier ones */
 
 struct stats_entry {
 	struct dfw_rule_total_key rule;

@@ -42,7 +42,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 #include <string.h>
 
 #include "common/base/util.h"
-#include "policy/language/text_write.h"
+#include "policy/language/rule_ids.h"
 
 /* A symbol has the place of its first token, and a span up to its last. An empty symbol ends where
  * the previous one does. */
@@ -884,17 +884,14 @@ static void begin_rule(struct source *source, const struct place *place, const c
 	source->clauses = 0;
 }
 
-/* Names a rule by its action and a hash of its text, so that it keeps its counters and its flows
- * when other rules come and go. */
 static void name_rule(struct source *source, struct rule *rule)
 {
-	_cleanup_arena_ struct arena scratch = {};
-	uint32_t hash = rule->place.span.begin;
-
 	/* After an error, the rule may be too incomplete to have a text. */
-	if (!PARSER->errors->nr && !PARSER->errors->nr_unreported)
-		hash = policy_rule_id("", model_rule_text(&scratch, rule));
-	rule->name = arena_printf(ARENA, "%s-%08" PRIx32, rule->name, hash);
+	if (PARSER->errors->nr || PARSER->errors->nr_unreported)
+		rule->name =
+			arena_printf(ARENA, "%s-%08" PRIx32, rule->name, rule->place.span.begin);
+	else
+		rule->name = rule_generated_name(ARENA, rule);
 }
 
 static void end_rule(struct source *source, const struct place *place)

@@ -8,6 +8,7 @@
 #include "policy/language/parsed_file.h"
 #include "policy/followed.h"
 #include "common/base/util.h"
+#include "policy/language/rule_ids.h"
 
 void policy_free(struct policy *policy)
 {
@@ -200,7 +201,7 @@ static void hash_rule_texts(const struct policy *policy)
 
 		if (policy_rule_text(policy, rule->id, &text) < 0)
 			out_of_memory();
-		rule->text_hash = (uint32_t)hash_bytes(rule->id, text, strlen(text)) | 1;
+		rule->text_hash = (uint32_t)hash_bytes(rule_usual_id(rule), text, strlen(text)) | 1;
 		free(text);
 	}
 }

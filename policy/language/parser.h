@@ -94,7 +94,7 @@ bool blame_tenant_parts(const struct tenant_parts *parts, const struct policy_er
 void policy_resolve(struct parser *parser);
 
 /* Gives each rule its id, and fills policy.rules_by_id. Records an error for a name that occurs
- * twice in a tier, and for two rules of the operator whose names have the same hash. */
+ * twice in a tier. */
 void assign_rule_ids(struct parser *parser);
 
 /* Checks the host name patterns in parser->names. Records an error if the datapath might need too

@@ -1,8 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives each rule the 32-bit id by which flows, counters and limits refer to it across policies.
  *
- * The id of an operator's rule is a hash of its tier and name. Anybody can find a name with a given
- * hash, so a tenant's ids come from a block that the names of its rules do not choose:
+ * The usual id of an operator's rule is a hash of its tier and name. If another rule has that id,
+ * the rule is displaced to a free one. Only the history tells which of the two was there first, so
+ * a generation lists the ids of its displaced rules, and the next generation inherits them.
+ *
+ * Anybody can find a name with a given hash, so a tenant's ids come from a block that the names of
+ * its rules do not choose:
  *
  *   - Each confined tier has a block to itself, in the upper half of the ids.
  *   - A follower begins a rule's name with its guest or namespace, and a dot. The hash of that part
@@ -16,6 +20,9 @@
 #include "policy/language/parser.h"
 #include "policy/followed.h"
 #include "common/base/util.h"
+#include "policy/language/rule_ids.h"
+#include "policy/language/text_write.h"
+#include "policy/language/words.h"
 
 #define BLOCKS_PER_HALF (1U << (31 - DFW_RULE_BLOCK_SHIFT))
 #define IDS_PER_BLOCK	(1U << DFW_RULE_BLOCK_SHIFT)
@@ -24,56 +31,16 @@
 
 _Static_assert(MODEL_MAX_TIERS < BLOCKS_PER_HALF, "each tier needs a block");
 
-struct id_registry {
-	struct parser *parser;
-	struct hash_table rules; /* by id */
-	uint32_t *tier_blocks;	 /* by the index of a tenant's tier */
-	uint32_t defaults[DFW_DIRECTIONS];
+struct rule_pointers {
+	LIST_OF(struct rule *);
 };
 
-#define FNV_OFFSET_BASIS 2166136261U
-#define FNV_PRIME	 16777619U
-
-/* Continues the hash FNV-1a over a text. */
-static uint32_t fnv_extend(uint32_t hash, const char *text)
-{
-	for (; *text; text++)
-		hash = (hash ^ (unsigned char)*text) * FNV_PRIME;
-	return hash;
-}
-
-uint32_t policy_rule_id(const char *tier, const char *name)
-{
-	const uint32_t hash = fnv_extend(fnv_extend(fnv_extend(FNV_OFFSET_BASIS, tier), "/"), name);
-
-	/* 0 stands for "no rule" in the datapath. */
-	if (hash == 0)
-		return 1;
-	return hash;
-}
-
-static int compare_id(const void *id, const void *rule)
-{
-	const uint32_t left = *(const uint32_t *)id, right = (*(struct rule *const *)rule)->id;
-
-	return COMPARE(left, right);
-}
-
-struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
-{
-	struct rule **found = bsearch(&id, policy->rules_by_id, policy->nr_rules,
-				      sizeof(struct rule *), compare_id);
-
-	for (size_t i = 0; !found && i < policy->first->rules.nr; i++)
-		if (policy->first->rules.items[i]->id == id)
-			return policy->first->rules.items[i];
-	for (size_t i = 0; !found && i < policy->implied.nr; i++)
-		if (policy->implied.items[i]->id == id)
-			return policy->implied.items[i];
-	if (!found)
-		return NULL;
-	return *found;
-}
+struct id_registry {
+	struct parser *parser; /* NULL if the policy has been parsed already */
+	struct arena *arena;
+	struct hash_table rules; /* by id */
+	uint32_t *tier_blocks;	 /* by the index of a tenant's tier */
+};
 
 /* Derives a new hash for each attempt to find a free id. The result is the same on hosts of either
  * byte order. */
@@ -116,33 +83,50 @@ static uint32_t block_of_rule(const struct id_registry *registry, const struct r
 	return hash_of_attempt(policy_rule_id(rule->tier->name, owner), 0) % BLOCKS_PER_HALF;
 }
 
+/* The name is hashed last, or names with one hash would collide in every attempt. */
+static uint32_t hash_of_rule(const struct rule *rule, uint32_t attempt)
+{
+	const uint32_t seed = hash_of_attempt(policy_rule_id(rule->tier->name, ""), attempt);
+
+	return hash_of_attempt(rule_hash_extend(seed, rule->name), attempt);
+}
+
 static uint32_t candidate_id(const struct id_registry *registry, const struct rule *rule,
 			     uint32_t attempt)
 {
-	uint32_t hash;
-
-	if (is_operators_rule(rule))
-		return policy_rule_id(rule->tier->name, rule->name) + attempt;
-	/* The name is hashed last, or names with one hash would collide in every attempt. */
-	hash = fnv_extend(hash_of_attempt(policy_rule_id(rule->tier->name, ""), attempt),
-			  rule->name);
-	hash = hash_of_attempt(hash, attempt);
-	if (attempt >= ATTEMPTS_IN_BLOCK)
-		return hash;
-	return block_of_rule(registry, rule) * IDS_PER_BLOCK + hash % IDS_PER_BLOCK;
+	if (is_operators_rule(rule) && attempt == 0)
+		return policy_rule_id(rule->tier->name, rule->name);
+	if (is_operators_rule(rule) || attempt >= ATTEMPTS_IN_BLOCK)
+		return hash_of_rule(rule, attempt);
+	return block_of_rule(registry, rule) * IDS_PER_BLOCK +
+	       hash_of_rule(rule, attempt) % IDS_PER_BLOCK;
 }
 
-static bool is_reserved_id(const struct id_registry *registry, uint32_t id)
+static bool is_reserved_id(uint32_t id)
 {
-	return id == 0 || id == registry->defaults[DFW_IN] || id == registry->defaults[DFW_OUT];
+	return id == 0 || id == policy_rule_id("default", "in") ||
+	       id == policy_rule_id("default", "out");
 }
 
-/* Registers the rule under its id. Returns the rule itself, or the earlier rule that already has
+uint32_t rule_usual_id(const struct rule *rule)
+{
+	uint32_t id;
+
+	if (!is_operators_rule(rule))
+		return rule->id;
+	id = policy_rule_id(rule->tier->name, rule->name);
+	/* Outside of a tier, the names "in" and "out" hash to the ids of the defaults. */
+	if (is_reserved_id(id))
+		return id + 1;
+	return id;
+}
+
+/* Registers the rule under this id. Returns the rule itself, or the earlier rule that already has
  * that id. */
-static const struct rule *claim_id(struct id_registry *registry, struct rule *rule)
+static const struct rule *claim_id(struct id_registry *registry, struct rule *rule, uint32_t id)
 {
-	return hash_table_add(&registry->parser->policy->arena, &registry->rules, &rule->id,
-			      sizeof(rule->id), rule);
+	rule->id = id;
+	return hash_table_add(registry->arena, &registry->rules, &rule->id, sizeof(rule->id), rule);
 }
 
 static bool have_same_name(const struct rule *a, const struct rule *b)
@@ -154,12 +138,12 @@ static bool have_same_name(const struct rule *a, const struct rule *b)
 static const struct rule *claim_free_id(struct id_registry *registry, struct rule *rule)
 {
 	for (uint32_t attempt = 0;; attempt++) {
+		const uint32_t id = candidate_id(registry, rule, attempt);
 		const struct rule *holder;
 
-		rule->id = candidate_id(registry, rule, attempt);
-		if (is_reserved_id(registry, rule->id))
+		if (is_reserved_id(id))
 			continue;
-		holder = claim_id(registry, rule);
+		holder = claim_id(registry, rule, id);
 		if (holder == rule)
 			return NULL;
 		if (have_same_name(holder, rule))
@@ -167,44 +151,83 @@ static const struct rule *claim_free_id(struct id_registry *registry, struct rul
 	}
 }
 
-static void report_collision(struct parser *parser, const struct rule *rule,
-			     const struct rule *first)
+/* ---- The ids of a new model ------------------------------------------------------------------ */
+
+const char *rule_generated_name(struct arena *arena, const struct rule *rule)
+{
+	_cleanup_arena_ struct arena scratch = {};
+
+	return arena_printf(arena, "%s-%08" PRIx32, word_name(action_words, (int)rule->action),
+			    policy_rule_id("", model_rule_text(&scratch, rule)));
+}
+
+/* Two rules that were written without a name may have got the same one. Then this appends a second
+ * hash to the name of the later rule, and returns true. */
+static bool extend_generated_name(struct parser *parser, struct rule *rule,
+				  const struct rule *first)
+{
+	struct arena *arena = &parser->policy->arena;
+	const char *text;
+
+	/* After an error, a rule may be too incomplete to have a text. */
+	if (parser->errors->nr || !streq(rule->name, rule_generated_name(arena, rule)) ||
+	    !streq(first->name, rule_generated_name(arena, first)))
+		return false;
+	text = model_rule_text(arena, rule);
+	if (streq(text, model_rule_text(arena, first)))
+		return false;
+	rule->name = arena_printf(arena, "%s-%08" PRIx32, rule->name, rule_hash_extend(0, text));
+	if (rule->implies)
+		rule->implies->name = arena_printf(arena, "%s.quic", rule->name);
+	return true;
+}
+
+static void report_namesake(struct parser *parser, const struct rule *rule,
+			    const struct rule *first)
 {
 	if (first->tier == parser->policy->first || first == first->tier->closing)
 		parser_error(parser, &rule->place,
 			     "rule '%s/%s' has the id of a built-in rule, give it another name",
 			     rule->tier->name, rule->name);
-	else if (!have_same_name(rule, first))
-		parser_error(parser, &rule->place,
-			     "rules '%s/%s' and '%s/%s' have the same id %" PRIu32
-			     ", give one another name",
-			     first->tier->name, first->name, rule->tier->name, rule->name,
-			     rule->id);
 	/* A duplicate tier is reported once, not again for each of its rules. */
 	else if (rule->tier == first->tier)
 		parser_error(parser, &rule->place, "rule '%s' is defined twice, first at %s",
 			     rule->name, parser_place_text(parser, &first->place));
 }
 
-static void assign_operators_id(struct id_registry *registry, struct rule *rule)
-{
-	const struct rule *holder;
-
-	rule->id = policy_rule_id(rule->tier->name, rule->name);
-	/* Outside of a tier, the names "in" and "out" hash to the ids of the defaults. */
-	if (is_reserved_id(registry, rule->id))
-		rule->id++;
-	holder = claim_id(registry, rule);
-	if (holder != rule)
-		report_collision(registry->parser, rule, holder);
-}
-
-static void assign_tenants_id(struct id_registry *registry, struct rule *rule)
+static void assign_free_id(struct id_registry *registry, struct rule *rule)
 {
 	const struct rule *namesake = claim_free_id(registry, rule);
 
+	if (namesake && extend_generated_name(registry->parser, rule, namesake))
+		namesake = claim_free_id(registry, rule);
 	if (namesake)
-		report_collision(registry->parser, rule, namesake);
+		report_namesake(registry->parser, rule, namesake);
+}
+
+/* Gives the operator's rules their usual ids. Only then do the displaced ones get theirs, so that
+ * they displace no others. */
+static void assign_operators_ids(struct id_registry *registry, const struct rule_pointers *rules)
+{
+	struct rule_pointers displaced = {};
+
+	list_for_each (rule, rules) {
+		const struct rule *holder = claim_id(registry, *rule, rule_usual_id(*rule));
+
+		if (holder == *rule)
+			continue;
+		if (registry->parser && have_same_name(holder, *rule) &&
+		    !extend_generated_name(registry->parser, *rule, holder))
+			report_namesake(registry->parser, *rule, holder);
+		else
+			*list_push(registry->arena, &displaced) = *rule;
+	}
+	list_for_each (rule, &displaced) {
+		if (registry->parser)
+			assign_free_id(registry, *rule);
+		else
+			claim_free_id(registry, *rule);
+	}
 }
 
 static void assign_implied_id(struct id_registry *registry, const struct rule *rule)
@@ -218,7 +241,9 @@ static void assign_implied_id(struct id_registry *registry, const struct rule *r
 
 static int by_rule_id(const void *a, const void *b)
 {
-	return compare_id(&(*(struct rule *const *)a)->id, b);
+	const struct rule *const *left = a, *const *right = b;
+
+	return COMPARE((*left)->id, (*right)->id);
 }
 
 void assign_rule_ids(struct parser *parser)
@@ -228,19 +253,19 @@ void assign_rule_ids(struct parser *parser)
 	const size_t nr = policy->nr_rules;
 	struct id_registry registry = {
 		.parser = parser,
+		.arena = &policy->arena,
 		.tier_blocks = arena_new(&policy->arena, uint32_t, policy->tiers.nr + 1),
-		.defaults[DFW_IN] = policy_rule_id("default", "in"),
-		.defaults[DFW_OUT] = policy_rule_id("default", "out"),
 	};
+	struct rule_pointers of_operator = {};
 
 	list_for_each (rule, &policy->first->rules)
-		assign_operators_id(&registry, *rule);
+		claim_id(&registry, *rule, rule_usual_id(*rule));
 	for (size_t i = 0; i < nr; i++)
 		if (is_operators_rule(rules[i]))
-			assign_operators_id(&registry, rules[i]);
-	for (size_t i = 0; i < nr; i++)
-		if (is_operators_rule(rules[i]))
-			assign_implied_id(&registry, rules[i]);
+			*list_push(&policy->arena, &of_operator) = rules[i];
+	assign_operators_ids(&registry, &of_operator);
+	list_for_each (rule, &of_operator)
+		assign_implied_id(&registry, *rule);
 
 	assign_tier_blocks(&registry);
 	list_for_each (tier, &policy->tiers)
@@ -248,11 +273,95 @@ void assign_rule_ids(struct parser *parser)
 			claim_free_id(&registry, (*tier)->closing);
 	for (size_t i = 0; i < nr; i++)
 		if (!is_operators_rule(rules[i]))
-			assign_tenants_id(&registry, rules[i]);
+			assign_free_id(&registry, rules[i]);
 	for (size_t i = 0; i < nr; i++)
 		if (!is_operators_rule(rules[i]))
 			assign_implied_id(&registry, rules[i]);
 
 	policy->rules_by_id = arena_copy(&policy->arena, rules, nr * sizeof(struct rule *));
 	qsort(policy->rules_by_id, nr, sizeof(struct rule *), by_rule_id);
+}
+
+/* ---- From one generation to the next --------------------------------------------------------- */
+
+static const char *key_of_rule(struct arena *arena, const struct rule *rule)
+{
+	return arena_printf(arena, "%s/%s", rule->tier->name, rule->name);
+}
+
+struct u64_map policy_displaced_ids(struct arena *arena, const struct policy *policy)
+{
+	struct u64_map ids = {};
+
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (rule->id != rule_usual_id(rule))
+			*list_push(arena, &ids) =
+				(struct u64_entry){key_of_rule(arena, rule), rule->id};
+	}
+	return ids;
+}
+
+/* Whether the rule has got the id that `wanted` has for it. */
+static bool claim_wanted_id(struct id_registry *registry, const struct hash_table *wanted,
+			    struct rule *rule)
+{
+	char key[2 * (MODEL_MAX_NAME + 1)];
+	const uint64_t *id;
+
+	strcpy(stpcpy(stpcpy(key, rule->tier->name), "/"), rule->name);
+	id = hash_table_find_name(wanted, key);
+	if (!id || *id > UINT32_MAX || is_reserved_id((uint32_t)*id))
+		return false;
+	return claim_id(registry, rule, (uint32_t)*id) == rule;
+}
+
+void policy_keep_ids(struct policy *policy, const struct u64_map *ids)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct id_registry registry = {.arena = &arena};
+	struct rule_pointers others = {};
+	struct hash_table wanted = {};
+
+	if (!ids->nr)
+		return;
+	list_for_each (entry, ids)
+		hash_table_add_name(&arena, &wanted, entry->key, &entry->value);
+	list_for_each (rule, &policy->first->rules)
+		claim_id(&registry, *rule, (*rule)->id);
+	list_for_each (rule, &policy->implied)
+		claim_id(&registry, *rule, (*rule)->id);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (!is_operators_rule(policy->rules[i]))
+			claim_id(&registry, policy->rules[i], policy->rules[i]->id);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (is_operators_rule(policy->rules[i]) &&
+		    !claim_wanted_id(&registry, &wanted, policy->rules[i]))
+			*list_push(&arena, &others) = policy->rules[i];
+	assign_operators_ids(&registry, &others);
+	qsort(policy->rules_by_id, policy->nr_rules, sizeof(struct rule *), by_rule_id);
+}
+
+void policy_inherit_ids(struct policy *policy, const struct policy *previous)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct u64_map ids;
+
+	if (!previous)
+		return;
+	ids = policy_displaced_ids(&arena, previous);
+	/* A new rule may have displaced an old one, by standing before it. */
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i], *old;
+		const uint32_t usual_id = rule_usual_id(rule);
+
+		if (rule->id == usual_id)
+			continue;
+		old = policy_rule_by_id(previous, usual_id);
+		if (old && have_same_name(old, rule))
+			*list_push(&arena, &ids) =
+				(struct u64_entry){key_of_rule(&arena, rule), usual_id};
+	}
+	policy_keep_ids(policy, &ids);
 }

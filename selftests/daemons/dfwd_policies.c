@@ -370,7 +370,9 @@ static void test_tenants(void)
 	TEST("a rule cannot take the id of one that dfw itself needs")
 	{
 		CHECK(policy_rule_id("default", "xrCEEk") == policy_rule_id("dfw", "blocked-in"));
-		CHECK(!applies("xrCEEk: allow\n"));
+		CHECK(enforces("xrCEEk: allow\n") && does("block 10.77.0.20"));
+		CHECK(!reaches(20, 1, 1) && reaches(21, 1, 1));
+		CHECK(does("unblock 10.77.0.20"));
 		CHECK(policy_rule_id("default", "dqaabq") == SERVICE_RULE);
 		CHECK(enforces("dqaabq: allow\n") && does("flow list --service ssh"));
 	}

@@ -2,7 +2,7 @@
 /* Checks dfwd's rule statistics while large policies come and go. */
 #include "selftests/daemons/dfwd_host.h"
 
-#define RULES 45000 /* three policies have more than dfwd remembers */
+#define RULES 75000 /* three policies have more than dfwd remembers */
 
 /* Returns a malloc'd policy whose rules have names that begin with `letter`. */
 static char *many_rules(char letter)
@@ -13,7 +13,7 @@ static char *many_rules(char letter)
 
 	fprintf(out, "default in drop\ndefault out drop\ntier t {\n");
 	for (int i = 0; i < RULES; i++)
-		fprintf(out, "%c%d: allow in service tcp %d\n", letter, i, 1 + i);
+		fprintf(out, "%c%d: allow in service tcp %d\n", letter, i, 1 + i % 45000);
 	fprintf(out, "}\n");
 	fclose(out);
 	return text;

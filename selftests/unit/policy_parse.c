@@ -95,15 +95,8 @@ static const struct bad bads[] = {
 	{"rules stand in tiers, or all outside", "r: allow\ntier t { }\n",
 	 "a.dfw:1:1: a rule is outside the tiers, but the policy has tiers: put it into one, 't' "
 	 "for example\n"},
-	{"ids that collide are refused", "tier t { adhhmp: allow; xuuyna: allow }\n",
-	 "a.dfw:1:25: rules 't/adhhmp' and 't/xuuyna' have the same id 4036866276, give one "
-	 "another "
-	 "name\n"},
-	{"ids that collide are refused, of rules with one name in two tiers too",
-	 "tier costarring { r: allow out service udp 9 }\n"
-	 "tier liquid { r: drop out service udp 10 log }\n",
-	 "a.dfw:2:15: rules 'costarring/r' and 'liquid/r' have the same id 2157440268, give one "
-	 "another name\n"},
+	{"a rule without a name cannot stand twice", "allow\nallow\n",
+	 "a.dfw:2:1: rule 'allow-8c451e43' is defined twice, first at a.dfw:1:1\n"},
 	{"a rule cannot have the id of a generated one",
 	 "tier t applied-to tag t { dfw-closed: allow }\n",
 	 "a.dfw:1:27: rule 't/dfw-closed' has the id of a built-in rule, give it another name\n"},
