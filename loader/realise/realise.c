@@ -21,6 +21,8 @@
 #include "loader/realise/realise.h"
 #include "loader/realise/revision.h"
 #include "common/base/clock.h"
+#include "common/encoding/record_file.h"
+#include "libdfw/model/policy/service_list.h"
 
 /* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)
@@ -682,6 +684,21 @@ static void end_lag(const struct revision *revision)
 	}
 }
 
+/* Lists the policy's rules and services for readers. */
+static void list_policy(const struct revision *revision)
+{
+	struct realised *realised = revision->realised;
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_services services =
+		service_list_of(&arena, revision->policy, revision->generation);
+	char path[PATH_MAX];
+
+	realised->listed = rule_texts_pin(realised->object, revision->policy, revision->generation);
+	run_dir_path(realised->instance, SERVICE_LIST_FILE, path);
+	if (!revision->policy || record_save(policy_services, path, &services) < 0)
+		unlink(path);
+}
+
 /* Builds the new tables beside the active ones, then switches to them atomically. */
 static int commit_rebuilt(struct revision *revision)
 {
@@ -712,8 +729,7 @@ static int commit_rebuilt(struct revision *revision)
 	else if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
 	if (revision->policy != realised->policy || !realised->listed)
-		realised->listed =
-			rule_texts_pin(realised->object, revision->policy, revision->generation);
+		list_policy(revision);
 	steering_follow(&realised->steering, revision->policy);
 	live_take(&realised->live, revision);
 	take_specs(revision);

@@ -13,6 +13,10 @@
 #include "policy/language/services.h"
 #include "policy/language/text_write.h"
 #include "policy/language/words.h"
+#include "common/encoding/record_file.h"
+#include "libdfw/model/policy/service_list.h"
+#include "libdfw/pins/view.h"
+#include "libdfw/control/request.h"
 
 void naming_close(struct naming *naming)
 {
@@ -217,17 +221,28 @@ static int parse_one_text(const char *text, struct policy **policy, struct polic
 	return bundle_parse(&bundle, policy, errors);
 }
 
+/* Parses the policy only if dfwd's list is missing or out of date. */
+static struct policy_services active_services(const char *instance, struct arena *arena)
+{
+	_cleanup_policy_ struct policy *active = NULL;
+	struct policy_services services;
+	struct dfw_revision revision;
+	char path[PATH_MAX];
+
+	run_path(instance, SERVICE_LIST_FILE, path);
+	if (view_active(instance, &revision) == 0 &&
+	    record_load(policy_services, path, arena, &services) == 0 &&
+	    services.generation == revision.generation)
+		return services;
+	active = policy_enforced(instance, 0);
+	return service_list_of(arena, active, 0);
+}
+
 int naming_service(const char *instance, const char *text, struct policy **service)
 {
-	_cleanup_policy_ struct policy *active = policy_enforced(instance, 0);
 	_cleanup_arena_ struct arena arena = {};
-	struct policy only_services = {};
 
-	/* Take only the services of the active policy. One of its rules could otherwise take the id
-	 * of SERVICE_RULE, the temporary rule in which `text` is parsed. */
-	if (active)
-		only_services.services = active->services;
-	return naming_service_in(model_text(&arena, &only_services), text, service);
+	return naming_service_in(active_services(instance, &arena).text, text, service);
 }
 
 int naming_service_in(const char *before, const char *text, struct policy **service)
@@ -247,9 +262,9 @@ int naming_service_in(const char *before, const char *text, struct policy **serv
 }
 
 /* Caches the name of each service that has a single port for a protocol. If several have the same
- * port, the first one wins. */
+ * port, the first one wins. `defined` receives the names that are not `skipped`. */
 static void name_ports(struct naming *naming, const struct policy *policy, bool built_in,
-		       struct hash_table *defined)
+		       const struct hash_table *skipped, struct hash_table *defined)
 {
 	static const char *const protocols[] = {
 		[PORTS_TCP] = "tcp", [PORTS_UDP] = "udp", [PORTS_SCTP] = "sctp"};
@@ -257,15 +272,9 @@ static void name_ports(struct naming *naming, const struct policy *policy, bool 
 
 	for (size_t i = 0; policy && i < policy->services.nr; i++) {
 		const struct service *service = policy->services.items[i];
-		const struct tier *owner = policy_tier_of_name(policy, service->name);
 		char *name;
 
-		/* Skip the services that a tenant has defined, since these port names are shown to
-		 * all users. */
-		if (owner && tier_is_tenant(owner))
-			continue;
-		/* A service of the policy hides the built-in one of its name. */
-		if (service->built_in != built_in || hash_table_find_name(defined, service->name))
+		if (service->built_in != built_in || hash_table_find_name(skipped, service->name))
 			continue;
 		name = arena_strdup(arena, service->name);
 		hash_table_add_name(arena, defined, name, name);
@@ -300,22 +309,35 @@ static struct policy *built_in_policy(void)
 	return policy;
 }
 
+static void name_all_ports(struct naming *naming)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *built_in = built_in_policy();
+	struct hash_table of_tenants = {}, defined = {};
+	_cleanup_policy_ struct policy *own = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_services services = {.text = ""};
+
+	if (!naming->is_offline)
+		services = active_services(naming->instance, &arena);
+	if (*services.text)
+		parse_one_text(services.text, &own, &errors);
+	/* These port names are shown to all users. */
+	list_for_each (name, &services.of_tenants)
+		hash_table_add_name(&arena, &of_tenants, *name, name);
+	name_ports(naming, own, false, &of_tenants, &defined);
+	/* A service of the policy hides the built-in one of its name. */
+	name_ports(naming, built_in, true, &defined, &defined);
+}
+
 const char *naming_port(struct naming *naming, const char *protocol, json_int_t port)
 {
 	char key[NAMING_KEY_LEN];
 
 	if (!protocol || !port)
 		return NULL;
-	if (!naming->services.nr) {
-		_cleanup_policy_ struct policy *active = NULL;
-		_cleanup_policy_ struct policy *built_in = built_in_policy();
-		struct hash_table defined = {};
-
-		if (!naming->is_offline)
-			active = policy_enforced(naming->instance, 0);
-		name_ports(naming, active, false, &defined);
-		name_ports(naming, built_in, true, &defined);
-	}
+	if (!naming->services.nr)
+		name_all_ports(naming);
 	naming_key((uint64_t)port, protocol, key);
 	return hash_table_find_name(&naming->services, key);
 }
