@@ -636,6 +636,8 @@ static void dfwd_turn(void *data)
 		if (d->loop.now_ms >= d->tick_ms)
 			handle_tick(d);
 		policy_queue_turn(&d->policy_queue);
+		if (!d->policy_queue.nr && !d->policy_queue.rollout.children.nr)
+			policies_trim(&d->policies);
 		early_block_update(&d->early_block);
 		siblings_link(&d->vports);
 		vms_turn(&d->editor);

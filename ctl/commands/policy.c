@@ -124,17 +124,19 @@ static enum exit_status print_change(const struct invocation *call, json_t *resu
 }
 
 /* Prints a daemon's policy errors as JSON, in the same format as `policy check -j`. */
-static void print_refusal(const json_t *errors, const char *file)
+static void print_refusal(const json_t *reply, const char *file)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct policy_check_result result = {};
+	struct policy_check_result result = {.unreported =
+						     (uint64_t)json_number(reply, "unreported")};
 	struct string_list lines;
 
-	decode_result(&type_string_list, errors, &arena, &lines);
+	decode_result(&type_string_list, json_object_get(reply, "errors"), &arena, &lines);
+	if (result.unreported && lines.nr)
+		lines.nr--;
 	list_for_each (line, &lines)
-		if (sscanf(*line, "and %" SCNu64 " more errors", &result.unreported) != 1)
-			*list_push(&arena, &result.errors) =
-				(struct policy_message){.file = file, .text = *line};
+		*list_push(&arena, &result.errors) =
+			(struct policy_message){.file = file, .text = *line};
 	print_json(record_encode(policy_check_result, &result));
 }
 
@@ -180,8 +182,7 @@ enum exit_status change_policy(const struct invocation *call, json_t *more)
 	    has_own_errors(call, own))
 		return EXIT_INPUT;
 	if (call->json && json_object_get(reply, "errors"))
-		print_refusal(json_object_get(reply, "errors"),
-			      json_text_or(own, "main", "policy"));
+		print_refusal(reply, json_text_or(own, "main", "policy"));
 	status = take_call_reply(call, reply, &result);
 	if (status != EXIT_DONE)
 		return status;
@@ -381,10 +382,10 @@ static enum exit_status run_policy_show(const struct invocation *call)
  * same text. */
 static bool confirms(const struct policy_revision *newer, const struct policy_revision *applied)
 {
-	char cause[32];
+	const struct change_cause cause = change_cause_decode(newer->origin.cause);
 
-	snprintf(cause, sizeof(cause), "confirm %u", applied->generation);
-	return streq(string_or(newer->origin.cause, ""), cause) && !applied->went_back;
+	return cause.kind == CHANGE_CONFIRM && cause.generation == applied->generation &&
+	       !applied->went_back;
 }
 
 /* Adds a row to the policy history. `confirmation` is the generation that confirmed this one, or

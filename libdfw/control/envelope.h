@@ -26,15 +26,16 @@
 	F(u64, id, OPERATOR, "on the link: names the request; 0: it needs no reply")
 RECORD_DECLARE(rpc_request, RPC_REQUEST_FIELDS);
 
-#define RPC_REPLY_FIELDS(F)                                                                   \
-	F(u32, status, OPERATOR, "an enum dfw_status", .required = true)                      \
-	F(json, result, OPERATOR, "the record of the result, if the status is 0")             \
-	F(u32, error_number, OPERATOR, "the failure as a positive errno", .key = "errno")     \
-	F(coded_error, coded, OPERATOR, "", .embedded = true)                                 \
-	F(optional_string, error, OPERATOR, "the failure, for people")                        \
-	F(string_list, errors, OPERATOR, "the errors in a policy, as FILE:LINE:COLUMN: text") \
-	F(boolean, rejected, OPERATOR,                                                        \
-	  "the failure comes from the server, not from the operation")                        \
+#define RPC_REPLY_FIELDS(F)                                                                        \
+	F(u32, status, OPERATOR, "an enum dfw_status", .required = true)                           \
+	F(json, result, OPERATOR, "the record of the result, if the status is 0")                  \
+	F(u32, error_number, OPERATOR, "the failure as a positive errno", .key = "errno")          \
+	F(coded_error, coded, OPERATOR, "", .embedded = true)                                      \
+	F(optional_string, error, OPERATOR, "the failure, for people")                             \
+	F(string_list, errors, OPERATOR, "the errors in a policy, as FILE:LINE:COLUMN: text")      \
+	F(u64, unreported, OPERATOR, "if not 0, the last of these lines only counts so many more") \
+	F(boolean, rejected, OPERATOR,                                                             \
+	  "the failure comes from the server, not from the operation")                             \
 	F(u64, id, OPERATOR, "on the link: the id of the request")
 RECORD_DECLARE(rpc_reply, RPC_REPLY_FIELDS);
 

@@ -2,6 +2,7 @@
 /* Reads and writes the policy generations and the staged policy in state.db. */
 #include "libdfw/store/policies.h"
 #include "common/base/hash.h"
+#include "common/encoding/json_fast.h"
 
 #define REVISIONS_PER_PART 10
 
@@ -50,18 +51,22 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 /* This also finds a generation that is only prepared for activation, since the kernel enforces it a
  * moment before the database marks it active. The files are stored apart from the description, so
  * their absence there is no damage. */
+#define ONE_REVISION                                                        \
+	"(SELECT *, json_set(description, '$.files', json_array()) AS bare" \
+	" FROM revisions WHERE generation = ? ORDER BY state DESC LIMIT 1)"
+#define DESCRIPTION                     \
+	"CASE WHEN previous_texts THEN" \
+	" json_set(bare, '$.confirm.previous.files', json_array()) ELSE bare END"
+
 int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 		      struct policy_generation *saved)
 {
-	_cleanup_query_ struct db_query query =
-		db_query(db,
-			 "SELECT CASE WHEN previous_texts THEN"
-			 "  json_set(bare, '$.confirm.previous.files', json_array()) ELSE bare END,"
-			 " (SELECT files FROM policy_texts WHERE id = texts),"
-			 " (SELECT files FROM policy_texts WHERE id = previous_texts) FROM"
-			 " (SELECT *, json_set(description, '$.files', json_array()) AS bare"
-			 "  FROM revisions WHERE generation = ? ORDER BY state DESC LIMIT 1)",
-			 DB_INT(generation));
+	_cleanup_query_ struct db_query query = db_query(
+		db,
+		"SELECT " DESCRIPTION ","
+		" (SELECT files FROM policy_texts WHERE id = texts),"
+		" (SELECT files FROM policy_texts WHERE id = previous_texts) FROM " ONE_REVISION,
+		DB_INT(generation));
 
 	if (!db_next(&query) && query.error == 0)
 		return -ENOENT;
@@ -72,6 +77,19 @@ int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 		db_record(&query, 2, bundle_file_list, arena,
 			  &saved->confirm->previous.bundle.files);
 	if (query.error < 0)
+		return query.error;
+	return generation_check_format(saved);
+}
+
+int saved_description_read(struct db *db, uint32_t generation, struct arena *arena,
+			   struct policy_generation *saved)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db, "SELECT " DESCRIPTION " FROM " ONE_REVISION, DB_INT(generation));
+
+	if (!db_next(&query) && query.error == 0)
+		return -ENOENT;
+	if (db_record(&query, 0, policy_generation, arena, saved) < 0)
 		return query.error;
 	return generation_check_format(saved);
 }
@@ -126,7 +144,7 @@ static int64_t detach_texts(struct db *db, struct policy_bundle *bundle)
 {
 	_cleanup_json_ json_t *json = record_encode(bundle_file_list, &bundle->files);
 	size_t bytes;
-	_cleanup_free_ char *files = json_compact(json, &bytes);
+	_cleanup_free_ char *files = json_fast_dump(json, 0, &bytes);
 	const uint64_t hash = hash_bytes(0, files, bytes);
 	int64_t id;
 	int r;

@@ -34,6 +34,9 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 /* Reads a generation. Returns -ENOENT, without a message, if there is none. */
 int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 		      struct policy_generation *saved);
+/* Likewise, but leaves its bundles without files. */
+int saved_description_read(struct db *db, uint32_t generation, struct arena *arena,
+			   struct policy_generation *saved);
 
 /* Whether the generation with this serial is still saved. Each write has a higher serial. */
 bool saved_serial_exists(struct db *db, int64_t serial);

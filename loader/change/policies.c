@@ -6,6 +6,7 @@
  * vports. One such limit is on the number of classes, the sets of addresses or ports that no rule
  * tells apart. */
 #include <errno.h>
+#include <malloc.h>
 #include <string.h>
 
 #include "libdfw/control/audit_diff.h"
@@ -31,6 +32,7 @@
 #include "loader/change/vport_editor.h"
 #include "libdfw/model/policy/zones.h"
 #include "common/system/sandbox.h"
+#include "policy/language/rule_ids.h"
 
 #define AGAIN_MS	  1000
 #define RETRY_PAUSE_MAX_S 8
@@ -117,6 +119,7 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 	strcpy(policies->realised->policy_object, object);
 	groups_prune(policies->realised, NULL);
 	policies->looked = time(NULL);
+	policies->has_freed_policy = true;
 	report_policy(policies, cause, applied);
 }
 
@@ -186,8 +189,10 @@ static void restore_starts(const struct policies *policies, struct arena *arena,
 	policy_set_time(policy, &host_zones, 1, time(NULL));
 	policy_resume_starts(policy, saved_starts, NULL, NULL);
 	if (store_load(&policies->store, generation, arena, &saved) == 0 &&
-	    dated_policy_parse(&saved.policy, &target, &errors) == 0)
+	    dated_policy_parse(&saved.policy, &target, &errors) == 0) {
+		policy_inherit_ids(target, policy);
 		policy_inherit_starts(policy, target, 0);
+	}
 }
 
 /* Records when each temporary rule (`for DURATION`) has started. A rule keeps the start that it has
@@ -215,8 +220,8 @@ static int parse_update(const struct policies *policies, struct arena *arena,
 			const struct policy_update *update, struct policy_generation *next,
 			struct policy **policy, struct policy_errors *errors)
 {
-	const int r = parse_generation(policies, next, cause_is_rollback(next->author.cause),
-				       policy, errors);
+	const bool is_rollback = next->author.cause.kind == CHANGE_ROLLBACK;
+	const int r = parse_generation(policies, next, is_rollback, policy, errors);
 
 	if (r < 0)
 		return r;
@@ -226,6 +231,8 @@ static int parse_update(const struct policies *policies, struct arena *arena,
 	if (update->author.by_editor && policies->realised->policy &&
 	    policy_new_fault(policies->realised->policy, *policy))
 		return fail_invalid("the change collides with the rest of the policy");
+	policy_inherit_ids(*policy, policies->realised->policy);
+	next->policy.ids = policy_displaced_ids(arena, *policy);
 	settle_starts(policies, arena, next, *policy);
 	return 0;
 }
@@ -238,8 +245,8 @@ static struct edited_tier liable_for_classes(const struct policy_update *update,
 					     const struct policy *policy,
 					     const struct compiled *compiled)
 {
-	if (update && !update->bundle.main && compiled->closed.nr)
-		return (struct edited_tier){.name = update->author.cause};
+	if (update && update->author.cause.kind == CHANGE_FOLLOW && compiled->closed.nr)
+		return (struct edited_tier){.name = update->author.cause.text};
 	if (!update || !policy ||
 	    update->editor_classes <= quota_assured_classes(policy, compiled->nr_vports))
 		return (struct edited_tier){};
@@ -249,8 +256,7 @@ static struct edited_tier liable_for_classes(const struct policy_update *update,
 /* Refuses a compiled policy that closes a tenant's tier. A tier that the active policy closes as
  * well, now or when its timed rules begin, is ignored, so that it does not hold up other people's
  * changes. A tenant's change to a large tier is refused earlier, when the classes of all tenants
- * come close to their limit. `update` identifies the author; NULL stands for an operator, and one
- * without texts for a follower. */
+ * come close to their limit. `update` identifies the author; NULL stands for an operator. */
 static int refuse_closing(struct realised *realised, const struct compiled *compiled,
 			  const struct policy_update *update, struct policy_errors *errors)
 {
@@ -313,11 +319,11 @@ int policies_admit(struct realised *realised, struct policy *policy, struct poli
 
 /* Compiles a generation for all vports, with the timed rules that apply now. */
 static int prepare_generation(struct realised *realised, const struct policy *policy,
-			      uint32_t number, const char *cause, struct revision **revision,
+			      uint32_t number, enum change_kind kind, struct revision **revision,
 			      struct policy_errors *errors)
 {
 	include_all(realised->vports);
-	if (cause_is_rollback(cause))
+	if (kind == CHANGE_ROLLBACK)
 		return revision_prepare_rollback(realised, policy, number, revision, errors);
 	return revision_prepare(realised, policy, number, revision, errors);
 }
@@ -329,7 +335,7 @@ int policies_apply(struct policies *policies, struct arena *arena,
 	_cleanup_policy_ struct policy *policy = NULL;
 	_cleanup_revision_ struct revision *revision = NULL;
 	const uint32_t number = policies->store.last + 1;
-	const char *cause = next->author.cause;
+	const enum change_kind kind = next->author.cause.kind;
 	uint64_t begin = monotonic_ns();
 	char now[32];
 	int r;
@@ -342,12 +348,11 @@ int policies_apply(struct policies *policies, struct arena *arena,
 	if (r < 0)
 		return r;
 	durations_select(&policies->durations, policies->instance, policy);
-	if (!cause_is_rollback(cause))
+	if (kind != CHANGE_ROLLBACK)
 		r = admit_timed_rules(policies->realised, policy, false, update, errors);
 	if (r == 0)
-		r = prepare_generation(policies->realised, policy, number, cause, &revision,
-				       errors);
-	if (r == 0 && !cause_is_rollback(cause))
+		r = prepare_generation(policies->realised, policy, number, kind, &revision, errors);
+	if (r == 0 && kind != CHANGE_ROLLBACK)
 		r = refuse_closing(policies->realised, revision_tables(revision), update, errors);
 	if (r == 0)
 		r = sandbox_task_commit();
@@ -355,7 +360,7 @@ int policies_apply(struct policies *policies, struct arena *arena,
 		r = store_prepare(&policies->store, next);
 	if (r == 0)
 		r = activate_generation(policies, revision, applied);
-	take_policy(policies, &policy, cause, "", applied);
+	take_policy(policies, &policy, next->author.cause.text, "", applied);
 	return r;
 }
 
@@ -417,8 +422,10 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 	_cleanup_revision_ struct revision *revision = NULL;
 	struct realised *realised = policies->realised;
 	const uint32_t number = policies->store.active;
-	char cause[64];
-	const struct policy_update update = {.author.cause = cause};
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_update update = {
+		.author.cause = change_cause_of(&arena, CHANGE_FOLLOW, follower)};
+	const char *cause = update.author.cause.text;
 	_cleanup_policy_ struct policy *previous = NULL;
 	const struct tier *broken = NULL;
 	int r;
@@ -428,11 +435,10 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 	if (broken)
 		return fail(-EINVAL, "the part of tier %s would not build: %s", broken->name,
 			    broken->fault);
-	snprintf(cause, sizeof(cause), "follow %s", follower);
 	r = admit_timed_rules(realised, *policy, false, &update, errors);
 	durations_select(&policies->durations, policies->instance, *policy);
 	if (r == 0)
-		r = prepare_generation(realised, *policy, number, cause, &revision, errors);
+		r = prepare_generation(realised, *policy, number, CHANGE_FOLLOW, &revision, errors);
 	if (r == 0)
 		r = refuse_closing(realised, revision_tables(revision), &update, errors);
 	if (r == 0)
@@ -464,16 +470,17 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 /* Compiles a generation without activating it. `update` is NULL if the cluster has decided on it:
  * this host must then follow, even if that closes a tenant's tier here. */
 static int check_generation(struct realised *realised, const struct policy_update *update,
-			    const char *cause, struct policy *policy, struct policy_errors *errors)
+			    enum change_kind kind, struct policy *policy,
+			    struct policy_errors *errors)
 {
 	_cleanup_revision_ struct revision *revision = NULL;
 	int r = 0;
 
-	if (!cause_is_rollback(cause))
+	if (kind != CHANGE_ROLLBACK)
 		r = admit_timed_rules(realised, policy, !update, update, errors);
 	if (r == 0)
-		r = prepare_generation(realised, policy, 0, cause, &revision, errors);
-	if (r == 0 && !cause_is_rollback(cause) && update)
+		r = prepare_generation(realised, policy, 0, kind, &revision, errors);
+	if (r == 0 && kind != CHANGE_ROLLBACK && update)
 		r = refuse_closing(realised, revision_tables(revision), update, errors);
 	leave_out_again(realised);
 	return r;
@@ -486,9 +493,19 @@ int policies_check(struct policies *policies, struct arena *arena,
 	_cleanup_policy_ struct policy *policy = NULL;
 	const int r = parse_update(policies, arena, update, next, &policy, errors);
 
+	policies->has_freed_policy = true;
 	if (r < 0)
 		return r;
-	return check_generation(policies->realised, update, next->author.cause, policy, errors);
+	return check_generation(policies->realised, update, next->author.cause.kind, policy,
+				errors);
+}
+
+void policies_trim(struct policies *policies)
+{
+	if (!policies->has_freed_policy || policies->prepared.policy)
+		return;
+	policies->has_freed_policy = false;
+	malloc_trim(0);
 }
 
 void policies_drop_prepared(struct policies *policies)
@@ -496,6 +513,7 @@ void policies_drop_prepared(struct policies *policies)
 	store_abort(&policies->store);
 	policy_free(policies->prepared.policy);
 	policies->prepared.policy = NULL;
+	policies->prepared.saved = (struct policy_generation){};
 	arena_free(&policies->prepared.arena);
 }
 
@@ -503,22 +521,21 @@ void policies_drop_prepared(struct policies *policies)
 static int check_decided(const struct policies *policies, const struct policy_generation *next,
 			 struct policy **policy, struct policy_errors *errors)
 {
-	const char *cause = next->author.cause;
-	int r = parse_generation(policies, next, cause_is_rollback(cause), policy, errors);
+	const enum change_kind kind = next->author.cause.kind;
+	int r = parse_generation(policies, next, kind == CHANGE_ROLLBACK, policy, errors);
 
 	if (r == 0)
-		r = check_generation(policies->realised, NULL, cause, *policy, errors);
+		r = check_generation(policies->realised, NULL, kind, *policy, errors);
 	if (r != -EINVAL || !followed_parts_give_way(policies->realised, generation_in_force(next)))
 		return r;
 	policy_errors_free(errors);
 	policy_free(TAKE_PTR(*policy));
-	return parse_generation(policies, next, cause_is_rollback(cause), policy, errors);
+	return parse_generation(policies, next, kind == CHANGE_ROLLBACK, policy, errors);
 }
 
 int policies_prepare(struct policies *policies, struct arena *arena, struct policy_generation *next,
 		     struct policy_errors *errors)
 {
-	const char *cause = next->author.cause;
 	_cleanup_policy_ struct policy *policy = NULL;
 	int r;
 
@@ -529,8 +546,6 @@ int policies_prepare(struct policies *policies, struct arena *arena, struct poli
 	if (r < 0)
 		return r;
 	policies_drop_prepared(policies);
-	snprintf(policies->prepared.cause, sizeof(policies->prepared.cause), "%s",
-		 string_or(cause, "cluster"));
 	snprintf(policies->prepared.object, sizeof(policies->prepared.object), "%s",
 		 string_or(next->object, ""));
 	r = store_prepare(&policies->store, next);
@@ -562,6 +577,7 @@ static int refresh_prepared(struct policies *policies, struct policy_errors *err
 int policies_flip(struct policies *policies, uint32_t generation, struct applied *applied,
 		  struct policy_errors *errors)
 {
+	const struct change_cause *cause = &policies->prepared.saved.author.cause;
 	_cleanup_revision_ struct revision *revision = NULL;
 	int r;
 
@@ -577,14 +593,14 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 		return r;
 	durations_select(&policies->durations, policies->instance, policies->prepared.policy);
 	r = prepare_generation(policies->realised, policies->prepared.policy, generation,
-			       policies->prepared.cause, &revision, errors);
+			       cause->kind, &revision, errors);
 	if (sandbox_task_commit() == -EINPROGRESS) {
 		leave_out_again(policies->realised);
 		return -EINPROGRESS;
 	}
 	if (r == 0)
 		r = activate_generation(policies, revision, applied);
-	take_policy(policies, &policies->prepared.policy, policies->prepared.cause,
+	take_policy(policies, &policies->prepared.policy, string_or(cause->text, "cluster"),
 		    policies->prepared.object, applied);
 	policies_drop_prepared(policies);
 	return r;

@@ -21,6 +21,7 @@ struct policies {
 	struct durations durations;
 	int64_t looked; /* the time of the last policies_follow_time() */
 	bool reverted;	/* a commit-confirm has expired, and policies_record_revert() is due */
+	bool has_freed_policy; /* policies_trim() is due */
 	struct {
 		/* retry backoff in seconds; pause is 0 while the kernel is up to date */
 		unsigned int wait, pause;
@@ -32,7 +33,6 @@ struct policies {
 		struct policy *policy;
 		int64_t followed_changes; /* of the followers' parts in `policy` */
 		bool inherits_confirm;
-		char cause[64];
 		char object[POLICY_OBJECT_LEN];
 	} prepared;
 };
@@ -82,9 +82,13 @@ void policies_follow_time(struct policies *policies);
 /* Called each second. While the kernel's tables are out of date, rebuilds them with backoff. */
 void policies_retry(struct policies *policies);
 
+/* Returns the memory of freed policies to the system, which malloc does not do by itself. Call it
+ * when no change is under way. */
+void policies_trim(struct policies *policies);
+
 /* policies_apply in steps, for a cluster's generation. policies_check tests whether this host would
- * accept it, and sets the starts of its rules. policies_prepare does all work that can be done in
- * advance. policies_flip activates it; -ESTALE: that generation is not prepared. */
+ * accept it, and sets the starts and ids of its rules. policies_prepare does all work that can be
+ * done in advance. policies_flip activates it; -ESTALE: that generation is not prepared. */
 int policies_check(struct policies *policies, struct arena *arena,
 		   const struct policy_update *update, struct policy_generation *next,
 		   struct policy_errors *errors);

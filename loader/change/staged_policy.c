@@ -22,6 +22,7 @@
 #include "loader/change/policies.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
+#include "policy/language/rule_ids.h"
 
 #define MAX_SAMPLES 3
 /* The report's size limit: the differences that the kernel counts, and as many for active flows. */
@@ -177,6 +178,7 @@ int staged_policy_dry_run(struct realised *realised, struct arena *arena,
 	int r = store_parse(realised->store, realised->policy, texts, &policy, errors);
 
 	if (r == 0) {
+		policy_inherit_ids(policy, realised->policy);
 		policy_inherit_starts(policy, realised->policy, 0);
 		r = policies_admit(realised, policy, errors);
 	}
@@ -459,6 +461,7 @@ static int load_staged(struct realised *realised, const struct policy_update *up
 
 	if (r < 0)
 		return r;
+	policy_inherit_ids(policy, realised->policy);
 	policy_inherit_starts(policy, realised->policy, 0);
 	r = policies_admit(realised, policy, errors);
 	if (r == 0)

@@ -10,6 +10,7 @@
 #include "loader/host/lockout.h"
 #include "common/base/log.h"
 #include "loader/host/ssh_sources.h"
+#include "policy/language/rule_ids.h"
 
 #define STEPS_MAX 100000000 /* rules and operands that one check may read, in about a second */
 /* Each cluster member is checked against this many others, since a large cluster has too many
@@ -596,6 +597,7 @@ int lockout_check_policy(const struct vport_editor *editor, const struct policy_
 		return r;
 	if (r < 0)
 		return 0;
+	policy_inherit_ids(policy, editor->realised->policy);
 	policy_inherit_starts(policy, editor->realised->policy, 0);
 	change.policy = policy;
 	return lockout_check(editor, &change);

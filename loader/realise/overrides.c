@@ -15,6 +15,7 @@
 #include "loader/realise/overrides.h"
 #include "policy/language/model.h"
 #include "loader/realise/realise.h"
+#include "policy/compile/group_effect.h"
 
 /* Up to this many blocked prefixes are all copied into the override map; beyond it, only new
  * ones. */
@@ -263,34 +264,6 @@ int overrides_update(struct realised *realised)
 
 /* ---- Members of groups ----------------------------------------------------------------------- */
 
-/* How a rule or a group depends on the members of one group. */
-struct group_use {
-	bool includes;
-	bool excludes; /* the group appears under `not`, or as an exception */
-	bool known;
-};
-
-/* Adds the operands' dependency to *use. `groups` caches that of each group, by its index. */
-static void find_use(const struct operand_list *list, struct group_use *groups,
-		     struct group_use *use)
-{
-	for (size_t i = 0; i < list->nr; i++) {
-		const struct operand *operand = &list->items[i];
-		struct group_use *inner;
-
-		if (operand->kind != OPERAND_GROUP)
-			continue;
-		inner = &groups[operand->group->index];
-		if (!inner->known) {
-			inner->known = true;
-			find_use(&operand->group->members, groups, inner);
-			find_use(&operand->group->exceptions, groups, inner);
-		}
-		use->includes |= operand->negated ? inner->excludes : inner->includes;
-		use->excludes |= operand->negated ? inner->includes : inner->excludes;
-	}
-}
-
 /* The prefixes in `list` have left the group `name`. Withdraws what this tier's rules allowed them
  * as members. Deny rules keep matching them, since a rule may also match them for another reason.
  * Only the built-in rules for blocked addresses are withdrawn, too, provided that the addresses
@@ -310,8 +283,8 @@ static int leave_tier(struct realised *realised, const struct tier *tier, struct
 
 		if (rule->disabled)
 			continue;
-		find_use(&rule->from, groups, &use);
-		find_use(&rule->to, groups, &use);
+		group_use_find(&rule->from, groups, &use);
+		group_use_find(&rule->to, groups, &use);
 		exempted = (use.excludes && !allows) ||
 			   (use.includes && rule->action == DFW_ACTION_PASS);
 		if (exempted)
@@ -412,9 +385,9 @@ static bool same_definitions(const struct rule *rule, const struct policy *targe
 	const struct traffic *twin = policy_rule_by_id(target, rule->id)->traffic;
 	struct group_use use = {};
 
-	find_use(&rule->from, changed_groups, &use);
-	find_use(&rule->to, changed_groups, &use);
-	find_use(&rule->applied_to, changed_groups, &use);
+	group_use_find(&rule->from, changed_groups, &use);
+	group_use_find(&rule->to, changed_groups, &use);
+	group_use_find(&rule->applied_to, changed_groups, &use);
 	return !use.includes && !use.excludes && rule->traffic->any == twin->any &&
 	       same_ranges(&rule->traffic->values, &twin->values) &&
 	       same_ranges(&rule->traffic->sources, &twin->sources);

@@ -29,6 +29,7 @@ static int check_policy(const struct dfwd_request *request, struct arena *arena,
 	if (r < 0)
 		return r;
 	result->started = next.policy.started;
+	result->ids = next.policy.ids;
 	result->generation = d->policies.store.active;
 	if (latest.confirm)
 		result->reverted = latest.confirm->deadline.ended;

@@ -198,6 +198,7 @@ static void reply_with_failure(int r, const struct reply *reply)
 						     sandbox_failure_text());
 		failure.coded = policy_errors_code(&reply->errors);
 		record_decode(string_list, lines, &arena, &failure.errors);
+		failure.unreported = reply->errors.nr_unreported;
 	}
 	control_reply(reply->call, &failure);
 }

@@ -16,6 +16,7 @@
 #include "loader/serve/dfwd.h"
 #include "policy/language/model.h"
 #include "loader/serve/request.h"
+#include "libdfw/model/policy/policy_members.h"
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
@@ -62,9 +63,12 @@ static struct string_list list_notes(struct realised *realised, struct arena *ar
 					arena_printf(arena, "tier %s is closed: %s", (*tier)->name,
 						     (*tier)->fault);
 	if (policies_notes(realised, &found) == 0)
-		lines = error_lines(arena, &found);
+		lines = error_lines(arena, &(struct policy_errors){found.list, found.nr, 0});
 	list_for_each (line, &lines)
 		*list_push(arena, &notes) = *line;
+	if (found.nr_unreported)
+		*list_push(arena, &notes) =
+			arena_printf(arena, "and %zu more", found.nr_unreported);
 	return notes;
 }
 
@@ -146,6 +150,47 @@ DFWD_SERVES(policy_write, write_policy);
 
 /* ---- Checks before an apply ------------------------------------------------------------------ */
 
+static int outline_policy(const struct dfwd_request *request, struct arena *arena,
+			  const struct empty *arguments, struct policy_outline *result)
+{
+	const struct realised *realised = &request->d->realised;
+
+	(void)arguments;
+	if (!realised->policy)
+		return 0;
+	result->generation = request->d->policies.store.active;
+	result->assertions = realised->policy->assertions.nr;
+	for (size_t i = 0; i < realised->members.nr_groups; i++) {
+		const char *name = realised->members.groups[i].name;
+
+		if (policy_members_target(realised->policy, name, NULL))
+			*list_push(arena, &result->filled_groups) = name;
+	}
+	return 0;
+}
+DFWD_SERVES(policy_outline, outline_policy);
+
+static int try_policy(const struct dfwd_request *request, struct arena *arena,
+		      const struct policy_update *update, struct policy_write_result *result)
+{
+	struct dfwd *d = request->d;
+	const struct policy_generation latest = store_latest(&d->policies.store, arena);
+	struct policy_generation next;
+	int r;
+
+	result->written.generation = latest.policy.generation;
+	result->stale = generation_outdates(&latest, update);
+	if (result->stale)
+		return 0;
+	r = generation_merge(arena, &latest, update, &next);
+	if (r >= 0)
+		r = lockout_check_policy(&d->editor, update, &next.policy);
+	if (r < 0)
+		return r;
+	return policies_check(&d->policies, arena, update, &next, &request->reply->errors);
+}
+DFWD_SERVES(policy_try, try_policy);
+
 static int report_health(const struct dfwd_request *request, struct arena *arena,
 			 const struct empty *arguments, struct host_health *result)
 {
@@ -203,6 +248,7 @@ static int find_ending_flows(const struct dfwd_request *request, struct arena *a
 		result->lockout = arena_strdup(arena, failure_text(-ENOLINK));
 		failure_forget();
 	}
+	d->policies.has_freed_policy = true;
 	return staged_policy_dry_run(&d->realised, arena, tried, &result->ending, &reply->errors);
 }
 DFWD_SERVES(policy_flows, find_ending_flows);

@@ -2,7 +2,7 @@
 /* Holds the requests whose policy a sandbox is compiling, and limits how many do so at once.
  *
  * A call is a request that awaits its reply. A generation's rollout in a cluster takes three
- * requests to each host: probe, prepare and activate. */
+ * requests to each host: probe, prepare and activate. The writer checks it before it prepares. */
 #include "loader/serve/policy_queue.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/model/policy/policy_members.h"
@@ -56,7 +56,7 @@ struct queued_call {
 
 static enum call_kind kind_of_call(const struct operation *operation)
 {
-	if (operation == OPERATION(policy_flows))
+	if (operation == OPERATION(policy_flows) || operation == OPERATION(policy_try))
 		return CALL_DRY_RUN;
 	if (operation == OPERATION(policy_probe))
 		return CALL_PROBE;
@@ -72,10 +72,11 @@ static enum call_kind kind_of_call(const struct operation *operation)
 static bool call_is_rollback(const struct policy_queue *queue, const struct control_call *call)
 {
 	if (call->operation == OPERATION(link_policy_flip))
-		return cause_is_rollback(queue->policies->prepared.cause);
+		return queue->policies->prepared.saved.author.cause.kind == CHANGE_ROLLBACK;
 	if (call->operation != OPERATION(policy_write) && !call->operation->link_only)
 		return false;
-	return cause_is_rollback(json_text(call->request->arguments, "cause"));
+	return change_cause_decode(json_text(call->request->arguments, "cause")).kind ==
+	       CHANGE_ROLLBACK;
 }
 
 /* ---- Shares ---------------------------------------------------------------------------------- */
@@ -219,10 +220,20 @@ static void remove_call(struct policy_queue *queue, struct queued_call **link)
  * Changes from the cluster log keep their order. */
 static const struct operation *prerequisite_of(const struct operation *next)
 {
+	const struct operation *const about_vports[] = {
+		OPERATION(link_remote_vports), OPERATION(link_vport_watch),
+		OPERATION(link_vport_maps),    OPERATION(link_vports_prepare),
+		OPERATION(link_vport_hold),    OPERATION(link_vport_quiet),
+		OPERATION(link_vport_copied),  OPERATION(link_vport_activate),
+		OPERATION(link_vport_release), OPERATION(link_recovery_vports),
+		OPERATION(link_recovery_end),
+	};
+
 	if (next == OPERATION(link_change) || kind_of_call(next) == CALL_ROLLOUT)
 		return OPERATION(link_change);
-	if (next->link_only && (strstr(next->name, "vport") || strstr(next->name, "recovery")))
-		return OPERATION(link_remote_vports);
+	for (size_t i = 0; i < ARRAY_SIZE(about_vports); i++)
+		if (next == about_vports[i])
+			return OPERATION(link_remote_vports);
 	return NULL;
 }
 
@@ -305,12 +316,13 @@ static void wake_loop(void *data, uint32_t events)
 	(void)data, (void)events;
 }
 
-/* After the probe or prepare step of a rollout, keeps the sandbox's results, so that the next step
- * need not parse and compile the policy again. */
+/* After the probe, check or prepare step of a rollout, keeps the sandbox's results, so that the
+ * next step need not parse and compile the policy again. */
 static void keep_for_next_step(struct policy_queue *queue, struct sandbox_task *task,
 			       const struct operation *step)
 {
-	if (step != OPERATION(policy_probe) && step != OPERATION(link_policy_prepare))
+	if (step != OPERATION(policy_probe) && step != OPERATION(link_policy_check) &&
+	    step != OPERATION(link_policy_prepare))
 		return;
 	sandbox_task_free(&queue->rollout);
 	sandbox_task_hand_over(task, &queue->rollout);
@@ -334,7 +346,8 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 	}
 	if (task->awaited && !sandbox_task_step(task))
 		return false;
-	if (queued->kind == CALL_ROLLOUT && !task->awaited)
+	if ((queued->kind == CALL_ROLLOUT || operation == OPERATION(link_policy_check)) &&
+	    !task->awaited)
 		sandbox_task_hand_over(&queue->rollout, task);
 	sandbox_task_enter(task);
 	if (call_is_rollback(queue, queued->call))

@@ -155,7 +155,7 @@ int store_prepare(struct policy_store *store, const struct policy_generation *ne
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	const bool goes_back =
-		cause_is_rollback(next->author.cause) || generation_went_back_to(next);
+		next->author.cause.kind == CHANGE_ROLLBACK || generation_went_back_to(next);
 	const unsigned int mode = goes_back ? DB_URGENT : DB_WRITE;
 	const uint32_t number = next->policy.generation;
 	int r = 0;

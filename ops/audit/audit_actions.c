@@ -12,13 +12,9 @@
 #include "common/base/util.h"
 #include "common/base/word_list.h"
 #include "common/base/duration.h"
+#include "libdfw/model/policy/change_cause.h"
 
 #define SAME_ACTION_S 10 /* the longest time between two entries of one action */
-
-static bool has_cause(const struct audit_entry *entry, const char *prefix)
-{
-	return strncmp(json_text_or(entry->arguments, "cause", ""), prefix, strlen(prefix)) == 0;
-}
 
 static const char *object_name(const struct audit_entry *entry)
 {
@@ -30,11 +26,14 @@ const char *audit_action_name(const struct audit_entry *entry)
 	const char *operation = entry->operation;
 
 	if (streq(operation, "policy-apply")) {
-		if (has_cause(entry, "confirm"))
+		const struct change_cause cause =
+			change_cause_decode(json_text(entry->arguments, "cause"));
+
+		if (cause.kind == CHANGE_CONFIRM)
 			return "policy-confirm";
-		if (has_cause(entry, "rollback"))
+		if (cause.kind == CHANGE_ROLLBACK)
 			return "policy-rollback";
-		if (has_cause(entry, "promote"))
+		if (cause.kind == CHANGE_PROMOTE)
 			return "stage-promote";
 	}
 	if (streq(operation, "stage-finish") &&

@@ -68,9 +68,13 @@ struct proof_inputs {
 	struct inventory inventory;
 	struct arena arena;
 	struct analysis analysis;
+	/* Optional: the caller's parsed policies, and their arena. */
+	struct parse_cache *cache;
+	struct arena *cache_arena;
 };
 
-/* Fills the zeroed *inputs, with arguments as for policy_test_texts(). Returns as dfw_run(). */
+/* Fills the zeroed *inputs for these texts, with the vports and tags of `given`. Returns as
+ * dfw_run(). */
 int proof_inputs_read(const struct dfw_context *context, const struct dated_policy *shared,
 		      const struct policy_test_arguments *given, enum test_purpose purpose,
 		      struct proof_inputs *inputs);

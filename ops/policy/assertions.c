@@ -2,6 +2,8 @@
 /* Holds a policy to its assertions: before it is written, and while it is active. */
 #include "ops/policy/assertions.h"
 #include "policy/language/text_write.h"
+#include "ops/policy/preflight.h"
+#include "libdfw/model/policy/zones.h"
 
 const char *assertion_result_text(struct arena *arena, const struct assertion_result *result)
 {
@@ -18,26 +20,24 @@ const char *assertion_result_text(struct arena *arena, const struct assertion_re
 	return arena_printf(arena, "%s: %s", text, result->text);
 }
 
-/* Costs nothing without assertions. An invalid policy has no results: dfwd reports its errors. */
+/* An invalid policy has no results: dfwd reports its errors. */
 static struct assertion_result_list test_on_hosts(const char *instance, struct arena *arena,
-						  const struct dated_policy *texts)
+						  const struct dated_policy *texts,
+						  struct parse_cache *cache)
 {
 	_cleanup_json_ json_t *reply = json_object();
 	const struct dfw_context context = {.instance = instance, .reply = reply};
 	const struct policy_bundle own = bundle_of_operator(arena, &texts->bundle);
+	const struct policy *policy = parse_cache_get(arena, cache, &own)->policy;
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	struct assertion_result_list results = {}, unknown = {};
-	_cleanup_policy_ struct policy *policy = NULL;
-	bool has_keyword = false;
 	const char *why;
 	int r;
 
-	list_for_each (file, &own.files)
-		has_keyword |= strstr(file->text, "assert") != NULL;
-	if (!has_keyword || bundle_parse(&own, &policy, &errors) < 0 || !policy->assertions.nr)
+	if (!policy || !policy->assertions.nr ||
+	    policy_check_zones(policy, &host_zones, &errors) < 0)
 		return results;
-	r = policy_test_texts(&context, arena, texts, &(struct policy_test_arguments){},
-			      TEST_IN_PASSING, &results);
+	r = policy_test_in_passing(&context, arena, texts, cache, &results);
 	if (r == 0)
 		return results;
 	why = json_string_value(json_array_get(json_object_get(reply, "errors"), 0));
@@ -56,10 +56,14 @@ static struct assertion_result_list test_on_hosts(const char *instance, struct a
 
 struct assertion_result_list assertions_of_active(const char *instance, struct arena *arena)
 {
+	const struct policy_outline outline = preflight_outline(instance, arena);
 	struct policy_generation active;
 
+	if (outline.generation && !outline.assertions)
+		return (struct assertion_result_list){};
 	if (revisions_read(instance, 0, arena, &active) == 0)
-		return test_on_hosts(instance, arena, generation_in_force(&active));
+		return test_on_hosts(instance, arena, generation_in_force(&active),
+				     &(struct parse_cache){});
 	failure_forget();
 	return (struct assertion_result_list){};
 }
@@ -76,8 +80,8 @@ static bool has_failed_before(const struct assertion_result_list *before,
 
 int assertions_check_change(const char *instance, struct arena *arena, struct policy_change *change)
 {
-	const struct assertion_result_list results =
-		test_on_hosts(instance, arena, &(struct dated_policy){.bundle = change->whole});
+	const struct assertion_result_list results = test_on_hosts(
+		instance, arena, &(struct dated_policy){.bundle = change->whole}, &change->parsed);
 	const bool only_warns =
 		is_waived_by_name(change->force, CHECK_ASSERTION) || change->options->dry_run;
 	struct assertion_result_list before = {};

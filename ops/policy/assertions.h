@@ -36,10 +36,11 @@ enum test_purpose {
 	TEST_FOR_REPORT,
 };
 
-/* Tests the texts with the vports and tags of `given`. Returns as dfw_run(). */
-int policy_test_texts(const struct dfw_context *context, struct arena *arena,
-		      const struct dated_policy *shared, const struct policy_test_arguments *given,
-		      enum test_purpose purpose, struct assertion_result_list *results);
+/* Tests the texts with TEST_IN_PASSING. The cache, which lives in the arena, gets their policy.
+ * Returns as dfw_run(). */
+int policy_test_in_passing(const struct dfw_context *context, struct arena *arena,
+			   const struct dated_policy *texts, struct parse_cache *cache,
+			   struct assertion_result_list *results);
 
 struct inventory;
 /* Makes an inventory of just these vports. Returns 0 or fail(). */

@@ -202,7 +202,7 @@ size_t delegation_add_parts(const char *instance, struct arena *arena,
 {
 	const struct policy_bundle own = bundle_of_operator(arena, &change->whole);
 	const struct string_list tiers =
-		revisions_delegated_tiers(instance, arena, &own, new_token);
+		revisions_delegated_tiers(instance, arena, &change->parsed, &own, new_token);
 	const struct policy_bundle split = bundle_split_parts(arena, &change->whole, &tiers);
 	const struct string_list added = bundle_changed_parts(arena, &change->whole, &split);
 

@@ -16,6 +16,8 @@
 #include "ops/policy/preflight.h"
 #include "ops/policy/returning_groups.h"
 #include "ops/rpc/sandbox_report.h"
+#include "ops/cluster/cluster_records.h"
+#include "ops/rpc/instance.h"
 
 #define SLICE_MS 5000 /* the longest wait in a single policy-wait request */
 
@@ -69,7 +71,43 @@ static int check_policy(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(policy_check, check_policy);
 
-/* ---- Writing --------------------------------------------------------------------------------- */
+/* ---- The stages of a change ------------------------------------------------------------------ */
+
+/* What is checked before a kind of change is written. */
+struct change_checks {
+	bool parts;	  /* the operator's assertions hold, and the tenants' parts still build */
+	bool followers;	  /* it parses with and without the followers' parts */
+	bool groups;	  /* it may define a group whose former members are still saved */
+	bool other_hosts; /* they can follow */
+	bool new_files;	  /* these may be empty or invalid by mistake */
+};
+
+static struct change_checks checks_of(const struct policy_change *change)
+{
+	switch (kind_of_change(change)) {
+	case CHANGE_APPLY:
+	case CHANGE_EDIT:
+		return (struct change_checks){.parts = true,
+					      .followers = true,
+					      .groups = true,
+					      .other_hosts = true,
+					      .new_files = true};
+	case CHANGE_PROMOTE:
+		return (struct change_checks){
+			.parts = true, .followers = true, .groups = true, .other_hosts = true};
+	case CHANGE_RULE_ADD:
+	case CHANGE_RULE_DEL:
+		return (struct change_checks){
+			.parts = true, .followers = true, .other_hosts = true};
+	case CHANGE_EDITOR_ROLLBACK:
+		return (struct change_checks){.followers = true, .other_hosts = true};
+	/* The other hosts may be busy with a tenant's policy text. */
+	case CHANGE_ROLLBACK:
+		return (struct change_checks){.followers = true};
+	default:
+		return (struct change_checks){.other_hosts = true};
+	}
+}
 
 bool rollout_is_incomplete(const struct policy_rollout *rollout)
 {
@@ -79,9 +117,9 @@ bool rollout_is_incomplete(const struct policy_rollout *rollout)
 static bool skips_lockout_check(const struct policy_change *change)
 {
 	/* A confirmation shows that the operator still has access. */
-	if (change->update.confirms)
+	if (kind_of_change(change) == CHANGE_CONFIRM)
 		return true;
-	if (cause_is_rollback(change->update.author.cause))
+	if (kind_of_change(change) == CHANGE_ROLLBACK)
 		return is_waived(change->options->force, CHECK_LOCKOUT);
 	return is_waived_by_name(change->options->force, CHECK_LOCKOUT);
 }
@@ -102,7 +140,7 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 	update->allow_lockout = skips_lockout_check(change);
 	update->skips_newer = is_waived_by_name(change->force, CHECK_NEWER_POLICY);
 	/* Only new files and editors' changes undergo these checks. */
-	if (!context->view && !change->has_new_files)
+	if (!context->view && !checks_of(change).new_files)
 		change->force.checks = CHECK_OTHER_HOSTS | CHECK_EMPTY_POLICY;
 }
 
@@ -140,28 +178,35 @@ static int refuse_stale(const char *who, uint32_t generation)
 			      who, generation));
 }
 
-/* Checks the other hosts, has the daemon write the change, and waits as the options say. */
-static int send_change(const struct dfw_context *context, struct arena *arena,
-		       struct policy_change *change, struct written_policy *written)
+/* Completes the request, and checks that the other hosts can accept it. */
+static int prepare_update(const struct dfw_context *context, struct arena *arena,
+			  struct policy_change *change)
 {
-	const struct write_options *options = change->options;
-	const uint64_t end_ns = monotonic_ns() + (uint64_t)options->confirm_s.value * 1000000000;
-	struct host_blocker_list blockers = {};
-	struct policy_update *update = &change->update;
-	struct policy_write_result reply;
+	/* An editor's dry run costs the other hosts enough without this. */
+	const bool is_editors_dry_run = context->view && change->options->dry_run;
 	/* If the parser's sandbox has failed during this call, some checks were skipped. */
 	int r = sandbox_check_call();
 
 	if (r < 0)
 		return r;
-	/* Check that the other hosts can accept the policy. A rollback skips this, since they may
-	 * be busy with a tenant's policy text. */
-	if (!cause_is_rollback(update->author.cause))
-		r = preflight_policy(context, arena, &change->whole, &change->force, &blockers);
-	if (r < 0)
-		return r;
-	update->force = SOME_BOOLEAN(is_waived(change->force, CHECK_EMPTY_POLICY));
-	r = operation_invoke(policy_publish, context, arena, update, &reply);
+	finish_update(context, arena, change);
+	if (checks_of(change).other_hosts && !is_editors_dry_run)
+		r = preflight_policy(context, arena, &change->whole, &change->force,
+				     &change->blockers);
+	change->update.force = SOME_BOOLEAN(is_waived(change->force, CHECK_EMPTY_POLICY));
+	return r;
+}
+
+/* Has the daemon write the change, and waits as the options say. */
+static int send_change(const struct dfw_context *context, struct arena *arena,
+		       const struct policy_change *change, struct written_policy *written)
+{
+	const struct write_options *options = change->options;
+	const uint64_t end_ns = monotonic_ns() + (uint64_t)options->confirm_s.value * 1000000000;
+	const struct policy_update *update = &change->update;
+	struct policy_write_result reply;
+	int r = operation_invoke(policy_publish, context, arena, update, &reply);
+
 	/* Without a cluster, dfwd numbers the generation by itself. */
 	if (r == 0 && !reply.stale && !reply.written.generation)
 		r = operation_invoke(policy_write, context, arena, update, &reply);
@@ -170,7 +215,7 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	if (reply.stale)
 		return refuse_stale("somebody", reply.written.generation);
 	*written = reply.written;
-	written->blockers = blockers;
+	written->blockers = change->blockers;
 
 	if (options->wait_ms.set && is_worth_waiting(&written->rollout)) {
 		r = wait_for_hosts(context, arena, MAX(options->wait_ms.value, 0), written);
@@ -205,14 +250,15 @@ static void save_initial(const struct dfw_context *context, struct arena *arena)
 	const struct write_options options = {};
 	struct policy_change change = {.options = &options,
 				       .base = generation_initial(arena),
-				       .update.author.cause = "initial"};
+				       .update.author.cause =
+					       change_cause_of(arena, CHANGE_INITIAL, NULL)};
 	struct written_policy written;
 
 	change.whole = change.base.policy.bundle;
 	*list_push(arena, &change.update.parts) = OPERATOR_PART;
 	policy_change_expect(arena, &change, OPERATOR_PART);
-	finish_update(context, arena, &change);
-	if (send_change(context, arena, &change, &written) < 0)
+	if (prepare_update(context, arena, &change) < 0 ||
+	    send_change(context, arena, &change, &written) < 0)
 		failure_forget();
 }
 
@@ -231,9 +277,9 @@ static int refuse_for_other_hosts(const struct dfw_context *context,
 static int check_followers(const struct dfw_context *context, struct arena *arena,
 			   struct policy_change *change)
 {
-	const bool is_rollback = cause_is_rollback(change->update.author.cause);
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	_cleanup_policy_ struct policy *joined = NULL, *alone = NULL;
+	const bool is_rollback = kind_of_change(change) == CHANGE_ROLLBACK;
+	const struct parsed_texts *joined, *alone = NULL;
+	const struct policy_errors *errors;
 	struct policy_bundle bundle = generation_in_force(&change->base)->bundle;
 	struct policy_bundle own = bundle_of_operator(arena, &change->whole);
 	const size_t nr_local_files = bundle.files.nr;
@@ -249,31 +295,27 @@ static int check_followers(const struct dfw_context *context, struct arena *aren
 		return 0;
 	own = bundle_take_parts(arena, &own, &change->whole, &change->update.parts);
 	bundle = bundle_with_followed(arena, &own, &parts);
-	r = bundle_parse_texts(&bundle, &joined, &errors);
+	joined = parse_cache_get(arena, &change->parsed, &bundle);
+	r = joined->r;
+	errors = &joined->errors;
 	if (r == -EINVAL && has_remote_parts && force_spend(&change->force, CHECK_OTHER_HOSTS))
 		return -EAGAIN;
 	if (r == -EINVAL && !context->view && has_remote_parts)
-		return refuse_for_other_hosts(context, &errors);
-	if (r == 0)
-		r = bundle_parse_texts(&own, &alone, &errors);
+		return refuse_for_other_hosts(context, errors);
+	if (r == 0) {
+		alone = parse_cache_get(arena, &change->parsed, &own);
+		r = alone->r;
+		errors = &alone->errors;
+	}
 	if (r == -EINVAL && !context->view)
-		return policy_errors_fail(context, r, &errors);
-	if (r == -EINVAL && errors.nr && file_is_followed(errors.list[0].file))
+		return policy_errors_fail(context, r, errors);
+	if (r == -EINVAL && errors->nr && file_is_followed(errors->list[0].file))
 		return fail_invalid("the change collides with a follower's part: use another name");
-	if (r == 0 && !is_rollback && policy_new_fault(joined, alone))
+	if (r == 0 && !is_rollback && policy_new_fault(joined->policy, alone->policy))
 		return fail_detail(ERROR_FORBIDDEN,
 				   "a follower's groups and services cannot be used");
-	if (r == 0 && !change->base.policy.generation && !change->options->dry_run)
-		save_initial(context, arena);
+	change->needs_initial = r == 0 && !change->base.policy.generation;
 	return 0;
-}
-
-/* A rollback restores groups. A confirmation or the edit of one rule leaves them as they are. */
-static bool may_define_groups(const struct policy_change *change)
-{
-	if (change->options->dry_run || change->update.confirms || change->restored.generation)
-		return false;
-	return !change->is_edit || change->has_new_files;
 }
 
 /* Refuses a change that builds on a text which awaits confirmation. A new part builds on the
@@ -290,41 +332,125 @@ static int check_base_confirmed(struct arena *arena, const struct policy_change 
 	return policy_check_confirmed(&change->base, &used);
 }
 
-int policy_change_write(const struct dfw_context *context, struct arena *arena,
-			struct policy_change *change, struct policy_apply_result *result)
+/* The caller's own checks. */
+static int check_texts(const struct dfw_context *context, struct arena *arena,
+		       struct policy_change *change)
 {
-	const struct policy_update *update = &change->update;
+	const struct change_checks checks = checks_of(change);
 	int r = 0;
 
-	if (!context->view)
-		change->force = change->options->force;
-	if (!update->parts.nr)
-		return fail_detail(ERROR_FORBIDDEN, "the policy has no tier of yours");
 	if (context->view && !change->options->dry_run)
 		r = check_base_confirmed(arena, change);
-	if (!context->view && !change->is_blind)
-		delegation_add_parts(context->instance, arena, NULL, change);
-	if (!context->view && !update->confirms && !cause_is_rollback(update->author.cause))
+	/* An editor's parts have been admitted already. */
+	if (checks.parts && !context->view) {
 		r = policy_change_check_tenants(arena, change);
-	change->whole = bundle_without_followed(arena, &change->whole);
-	if (r == 0 && !context->view && !update->confirms &&
-	    !cause_is_rollback(update->author.cause))
-		r = assertions_check_change(context->instance, arena, change);
-	if (r == 0 && !update->confirms)
+		if (r == 0)
+			r = assertions_check_change(context->instance, arena, change);
+	}
+	if (r == 0 && checks.followers)
 		r = check_followers(context, arena, change);
 	if (r == -EAGAIN)
 		r = check_followers(context, arena, change);
-	if (r == 0 && may_define_groups(change))
-		r = returning_groups_clear(context, arena, change);
+	if (r == 0 && checks.groups)
+		r = returning_groups_check(context, arena, change);
+	return r;
+}
+
+/* Has the update checked by the dfwd that would write it, or with `here` by this host's. */
+static int ask_to_try(const struct dfw_context *context, struct arena *arena,
+		      const struct policy_update *update, bool here,
+		      struct policy_write_result *result)
+{
+	struct dfw_context asked = *context;
+	struct cluster_status cluster = {};
+	int r = 0;
+
+	if (!here && in_cluster(context->instance))
+		r = operation_invoke(cluster_status, context, arena, NULL, &cluster);
+	if (r < 0)
+		return r;
+	asked.host = cluster.writer;
+	r = operation_invoke(policy_try, &asked, arena, update, result);
+	if (r != -ENOSYS)
+		return r;
+	/* A dfwd of release 0.7 lacks the operation. */
+	failure_forget();
+	if (asked.host)
+		return ask_to_try(context, arena, update, true, result);
+	*result = (struct policy_write_result){};
+	return 0;
+}
+
+/* Has dfwd make the checks with which its write begins. */
+static int try_update(const struct dfw_context *context, struct arena *arena,
+		      const struct policy_change *change)
+{
+	const bool is_dry_run = change->options->dry_run;
+	struct policy_update update = change->update;
+	struct policy_write_result reply;
+	int r;
+
+	/* The result of a dry run tells of a lockout. */
+	update.allow_lockout |= is_dry_run || update.confirm.set;
+	/* The generation to return to is not written yet. */
+	if (change->needs_initial)
+		update.confirm = (struct optional_i64){};
+	r = ask_to_try(context, arena, &update, is_dry_run, &reply);
+	if (r == 0 && reply.stale)
+		return refuse_stale("somebody", reply.written.generation);
+	return r;
+}
+
+int policy_change_check(const struct dfw_context *context, struct arena *arena,
+			struct policy_change *change)
+{
+	int r;
+
+	if (!change->update.parts.nr)
+		return fail_detail(ERROR_FORBIDDEN, "the policy has no tier of yours");
+	change->whole = bundle_without_followed(arena, &change->whole);
+	if (!context->view)
+		change->force = change->options->force;
+	if (!context->view && !change->is_blind)
+		delegation_add_parts(context->instance, arena, NULL, change);
+	r = check_texts(context, arena, change);
 	if (r < 0)
 		return r;
 	if (change->options->if_match)
 		policy_change_expect_all(arena, change);
-	finish_update(context, arena, change);
+	r = prepare_update(context, arena, change);
+	if (r < 0)
+		return r;
+	/* Otherwise the policy is all that is written, and dfwd checks it before it does so. */
+	if (change->options->dry_run || change->needs_initial || change->stale_members.nr)
+		return try_update(context, arena, change);
+	return 0;
+}
+
+static int write_checked(const struct dfw_context *context, struct arena *arena,
+			 const struct policy_change *change, struct written_policy *written)
+{
+	int r;
+
+	if (change->needs_initial)
+		save_initial(context, arena);
+	r = returning_groups_clear(context, arena, change);
+	if (r < 0)
+		return r;
+	return send_change(context, arena, change, written);
+}
+
+int policy_change_write(const struct dfw_context *context, struct arena *arena,
+			struct policy_change *change, struct policy_apply_result *result)
+{
+	int r = policy_change_check(context, arena, change);
+
+	if (r < 0)
+		return r;
 	if (change->options->dry_run)
 		r = dry_run(context, arena, change, result);
 	else
-		r = send_change(context, arena, change, &result->written);
+		r = write_checked(context, arena, change, &result->written);
 	result->written.warnings = change->warnings;
 	return r;
 }
@@ -333,7 +459,9 @@ int policy_delegate(const struct dfw_context *context, struct arena *arena,
 		    const struct stored_token *token)
 {
 	const struct write_options options = {};
-	struct policy_change change = {.options = &options, .update.author.cause = CAUSE_DELEGATE};
+	struct policy_change change = {.options = &options,
+				       .update.author.cause =
+					       change_cause_of(arena, CHANGE_DELEGATE, NULL)};
 	struct written_policy written;
 	int r = policy_change_begin(context, arena, &change);
 
@@ -347,7 +475,9 @@ int policy_delegate(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	policy_change_expect(arena, &change, OPERATOR_PART);
-	finish_update(context, arena, &change);
+	r = prepare_update(context, arena, &change);
+	if (r < 0)
+		return r;
 	return send_change(context, arena, &change, &written);
 }
 
@@ -396,8 +526,8 @@ static int apply_policy(const struct dfw_context *context, struct arena *arena,
 			struct policy_apply_result *result)
 {
 	struct policy_change change = {.options = &arguments->options,
-				       .update.author.cause = "apply",
-				       .has_new_files = true};
+				       .update.author.cause =
+					       change_cause_of(arena, CHANGE_APPLY, NULL)};
 	struct policy_bundle texts = arguments->bundle;
 	int r = begin_replacing(context, arena, &change);
 	const bool keeps_parts = !change.is_blind && !context->view;
@@ -428,8 +558,8 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 			struct policy_apply_result *result)
 {
 	struct policy_change change = {.options = &arguments->options,
-				       .update.author.cause = "edit",
-				       .has_new_files = true};
+				       .update.author.cause =
+					       change_cause_of(arena, CHANGE_EDIT, NULL)};
 	struct policy_bundle texts = arguments->bundle;
 	int r = policy_change_begin(context, arena, &change);
 
@@ -470,7 +600,8 @@ static int confirm_policy(const struct dfw_context *context, struct arena *arena
 	tried = generation_tried_parts(arena, &change.base);
 	if (tried.nr)
 		change.update.parts = tried;
-	change.update.author.cause = arena_printf(arena, "confirm %u", change.update.confirms);
+	change.update.author.cause =
+		change_cause_about(arena, CHANGE_CONFIRM, change.update.confirms);
 	policy_change_expect_all(arena, &change);
 	r = policy_change_write(context, arena, &change, &applied);
 	*result = applied.written;
@@ -546,7 +677,7 @@ static int roll_back(const struct dfw_context *context, struct arena *arena,
 		     const struct policy_rollback_arguments *arguments,
 		     struct policy_rollback_result *result)
 {
-	const char *cause = context->view ? CAUSE_EDITOR_ROLLBACK : CAUSE_ROLLBACK;
+	const enum change_kind kind = context->view ? CHANGE_EDITOR_ROLLBACK : CHANGE_ROLLBACK;
 	struct policy_change change = {.options = &arguments->options};
 	const struct optional_i64 wanted = arguments->generation;
 	int r = begin_replacing(context, arena, &change);
@@ -564,7 +695,7 @@ static int roll_back(const struct dfw_context *context, struct arena *arena,
 	if (!wanted.set && !change.is_blind)
 		policy_change_expect_all(arena, &change);
 	result->from = change.restored.generation;
-	change.update.author.cause = arena_printf(arena, "%s%u", cause, result->from);
+	change.update.author.cause = change_cause_about(arena, kind, result->from);
 	return policy_change_write(context, arena, &change, &result->applied);
 }
 OPERATION_RUNS(policy_rollback, roll_back);

@@ -2,14 +2,25 @@
 #ifndef DFW_OPS_POLICY_H
 #define DFW_OPS_POLICY_H
 
-/* Helpers for the operations that change the policy. */
+/*
+ * Helpers for the operations that change the policy. A change has a kind, and three stages:
+ *
+ *   1. The operation makes the new texts, see policy_change.h.
+ *   2. They are checked, as their kind requires. All checks share the parsed policy, and none
+ *      writes anything.
+ *   3. The change is written. A dry run omits only this.
+ */
 
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/etag.h"
 #include "ops/policy/policy_change.h"
 #include "ops/policy/policy_records.h"
 
-/* Writes the change, or with the option `dry_run` compares it with the active policy. */
+/* The second stage. Returns 0 or fail(). */
+int policy_change_check(const struct dfw_context *context, struct arena *arena,
+			struct policy_change *change);
+/* Checks the change and writes it, or with the option `dry_run` compares it with the active
+ * policy. */
 int policy_change_write(const struct dfw_context *context, struct arena *arena,
 			struct policy_change *change, struct policy_apply_result *result);
 

@@ -70,7 +70,9 @@ int policy_change_texts(const struct dfw_context *context, struct arena *arena,
 	change->whole =
 		bundle_take_parts(arena, texts_before(change), &given, &change->update.parts);
 	/* The edit of a single rule is always put where it counts. */
-	if (!change->is_edit || (change->has_new_files && string_list_has(&changed, OPERATOR_PART)))
+	if (changes_one_rule(change))
+		return 0;
+	if (kind_of_change(change) != CHANGE_EDIT || string_list_has(&changed, OPERATOR_PART))
 		delegation_merge_text(context->instance, arena, change);
 	return 0;
 }
@@ -88,10 +90,8 @@ void policy_change_expect_all(struct arena *arena, struct policy_change *change)
 int policy_change_edit(const struct dfw_context *context, struct arena *arena,
 		       const struct policy_bundle *texts, struct policy_change *change)
 {
-	int r;
+	const int r = policy_change_texts(context, arena, texts, change);
 
-	change->is_edit = true;
-	r = policy_change_texts(context, arena, texts, change);
 	if (r < 0)
 		return r;
 	policy_change_expect_all(arena, change);
@@ -214,7 +214,8 @@ static void expect_no_other_parts(struct arena *arena, const struct policy *own,
 int policy_change_check_tenants(struct arena *arena, struct policy_change *change)
 {
 	const struct policy_bundle texts = bundle_of_operator(arena, &change->whole);
-	_cleanup_draft_ struct policy_draft own = {}, before = {}, after = {};
+	const struct policy *own = parse_cache_get(arena, &change->parsed, &texts)->policy;
+	_cleanup_draft_ struct policy_draft before = {}, after = {};
 	const struct tier *broken;
 	const bool has_tenants = bundle_tenants(arena, &change->whole).nr;
 	const bool may_lag = change->base.object != NULL;
@@ -222,11 +223,11 @@ int policy_change_check_tenants(struct arena *arena, struct policy_change *chang
 	if (change->conflict)
 		return fail_invalid("%s", change->conflict);
 	/* dfwd reports any errors of the operator's part. */
-	if ((!has_tenants && !may_lag) || draft_open(&own, &texts) < 0)
+	if (!own)
 		return 0;
 	if (may_lag)
-		expect_no_other_parts(arena, own.policy, change);
-	if (!has_tenants || open_affected(arena, own.policy, change, &after) < 0)
+		expect_no_other_parts(arena, own, change);
+	if (!has_tenants || open_affected(arena, own, change, &after) < 0)
 		return 0;
 	broken = policy_new_fault(&(struct policy){}, after.policy);
 	if (broken && draft_open(&before, texts_before(change)) == 0)
@@ -235,7 +236,7 @@ int policy_change_check_tenants(struct arena *arena, struct policy_change *chang
 		return fail_invalid("the part of tier %s would not build: %s; --force=tenant-part "
 				    "closes that tier",
 				    broken->name, broken->fault);
-	if (!change->is_edit || change->has_new_files)
-		warn_of_lost_tiers(arena, own.policy, change);
+	if (!changes_one_rule(change))
+		warn_of_lost_tiers(arena, own, change);
 	return 0;
 }

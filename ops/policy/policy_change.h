@@ -2,10 +2,11 @@
 #ifndef DFW_OPS_POLICY_CHANGE_H
 #define DFW_OPS_POLICY_CHANGE_H
 
-/* The steps by which an operation makes a change of the policy, before policy_change_write(). */
+/* The steps by which an operation makes a change of the policy. policy.h has the later stages. */
 
 #include "ops/policy/policy_records.h"
 #include "ops/policy/revisions.h"
+#include "libdfw/model/policy/parse_cache.h"
 
 /* A change of the policy, while the caller makes it. Its contents live in one arena. */
 struct policy_change {
@@ -16,13 +17,29 @@ struct policy_change {
 	struct policy_bundle whole;    /* all parts after the change */
 	/* The request so far. Its parts are the caller's own, and any others that have changed. */
 	struct policy_update update;
-	const char *conflict; /* why the operator's text cannot change a delegated tier */
-	bool is_blind;	      /* the active generation cannot be read */
-	bool is_edit;
-	bool has_new_files;	      /* they may be empty or invalid by mistake */
+	const char *conflict;	      /* why the operator's text cannot change a delegated tier */
+	bool is_blind;		      /* the active generation cannot be read */
 	struct dated_policy restored; /* the target of a rollback */
 	struct string_list warnings;
+	struct host_blocker_list blockers;
+	struct parse_cache parsed; /* for all checks */
+	/* What the checks have found to be due before the policy itself is written. */
+	bool needs_initial;		  /* a generation with the state before the first policy */
+	struct string_list stale_members; /* the groups whose former members must go */
 };
+
+/* Returns the kind, which the operation sets together with the cause. */
+static inline enum change_kind kind_of_change(const struct policy_change *change)
+{
+	return change->update.author.cause.kind;
+}
+
+/* Whether the change adds or deletes one rule. */
+static inline bool changes_one_rule(const struct policy_change *change)
+{
+	return kind_of_change(change) == CHANGE_RULE_ADD ||
+	       kind_of_change(change) == CHANGE_RULE_DEL;
+}
 
 /* Returns all parts as they are in force. */
 static inline const struct policy_bundle *texts_before(const struct policy_change *change)

@@ -22,6 +22,7 @@
 #include "ops/policy/policy_follow.h"
 #include "ops/policy/analysis.h"
 #include "ops/vports/vport_view.h"
+#include "policy/language/rule_ids.h"
 
 #define MAX_TAG_CHANGES 64
 
@@ -149,20 +150,32 @@ int analysis_report_errors(const struct dfw_context *context, int r,
 	return with_code(&coded, fail(-EINVAL, "the policy has errors"));
 }
 
-/* Parses a policy as one side of the pair. */
-static int read_side(const struct dfw_context *context, const struct inventory *inventory,
-		     const struct dated_policy *texts, struct policy_pair *pair, int side)
+/* Lets a new policy take over the ids and the start times of the one that it would replace. */
+static void continue_policy(struct policy *policy, const struct policy *before)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	struct compile_input *input = &pair->analysis.inputs[side];
-	struct policy_vport *vports = NULL;
-	int r = dated_policy_parse(texts, &pair->policies[side], &errors);
+	policy_inherit_ids(policy, before);
+	policy_inherit_starts(policy, before, 0);
+}
 
-	if (r < 0)
-		return analysis_report_errors(context, r, &errors);
-	if (side == SIDE_AFTER)
-		policy_inherit_starts(pair->policies[side], pair->policies[SIDE_BEFORE], 0);
-	input->policy = pair->policies[side];
+/* Only timed rules depend on the active policy, so it is parsed only for them. */
+static void continue_active(const char *instance, struct policy *policy)
+{
+	_cleanup_policy_ struct policy *active = NULL;
+
+	if (!policy->timed)
+		return;
+	active = policy_enforced(instance, 0);
+	continue_policy(policy, active);
+}
+
+/* Gives an analysis a policy, with its members and vports. */
+static int set_input(const struct inventory *inventory, const struct policy *policy,
+		     struct compile_input *input)
+{
+	struct policy_vport *vports = NULL;
+	int r;
+
+	input->policy = policy;
 	input->members = policy_members(&inventory->members, inventory->management, input->policy,
 					&input->nr_members);
 	if (!input->members)
@@ -172,6 +185,20 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		vports[i].here = inventory->vports[i].here;
 	input->vports = vports;
 	return r;
+}
+
+/* Parses a policy as one side of the pair. */
+static int read_side(const struct dfw_context *context, const struct inventory *inventory,
+		     const struct dated_policy *texts, struct policy_pair *pair, int side)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	const int r = dated_policy_parse(texts, &pair->policies[side], &errors);
+
+	if (r < 0)
+		return analysis_report_errors(context, r, &errors);
+	if (side == SIDE_AFTER)
+		continue_policy(pair->policies[side], pair->policies[SIDE_BEFORE]);
+	return set_input(inventory, pair->policies[side], &pair->analysis.inputs[side]);
 }
 
 /* Offline, the members that a group gets at run time are unknown. Gives each empty group an address
@@ -590,15 +617,14 @@ static int lint_inventory(const struct dfw_context *context, struct arena *arena
 			  struct policy_lint_result *result)
 {
 	_cleanup_(pair_free) struct policy_pair pair = pair_for(context, inventory);
-	int r;
+	int r = read_side(context, inventory, texts, &pair, SIDE_AFTER);
 
-	if (!inventory->is_offline)
-		pair.policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
-	r = read_side(context, inventory, texts, &pair, SIDE_AFTER);
 	if (r < 0)
 		return r;
 	if (inventory->is_offline)
 		add_example_members(&pair.analysis.naming, &pair.analysis.inputs[SIDE_AFTER]);
+	else
+		continue_active(context->instance, pair.policies[SIDE_AFTER]);
 	forget_incidents(arena, &pair.analysis.inputs[SIDE_AFTER]);
 	pair.analysis.vports = pair.analysis.inputs[SIDE_AFTER].vports;
 	r = analysis_lint(&pair.analysis, arena, result);
@@ -761,6 +787,24 @@ static bool asserts_denial(const struct policy *policy)
 	return false;
 }
 
+/* Parses the texts of a variant, unless the caller has done so. */
+static int parse_variant(const struct dfw_context *context, struct proof_inputs *inputs,
+			 const struct dated_policy *texts, struct policy **policy)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	const struct parsed_texts *parsed;
+	struct policy_bundle bundle;
+	int r;
+
+	record_copy(policy_bundle, inputs->cache_arena, &bundle, &texts->bundle);
+	parsed = parse_cache_get(inputs->cache_arena, inputs->cache, &bundle);
+	if (parsed->r < 0)
+		return analysis_report_errors(context, parsed->r, &parsed->errors);
+	*policy = parsed->policy;
+	r = dated_policy_complete(texts, *policy, &errors);
+	return analysis_report_errors(context, r, &errors);
+}
+
 /* A packet's ends may be on hosts with different followers' parts, so all variants are analysed
  * together. */
 int proof_inputs_read(const struct dfw_context *context, const struct dated_policy *shared,
@@ -773,19 +817,26 @@ int proof_inputs_read(const struct dfw_context *context, const struct dated_poli
 	struct parts_variants variants = {};
 	int r = read_inventory(context, scratch, given->vports, inventory, &variants);
 
+	if (!inputs->cache) {
+		inputs->cache = arena_new(scratch, struct parse_cache, 1);
+		inputs->cache_arena = scratch;
+	}
 	for (size_t i = 0; r == 0 && i < variants.list.nr; i++) {
 		const struct host_parts *variant = variants.list.items[i];
 		struct policy_pair *pair = arena_new(scratch, struct policy_pair, 1);
 		struct dated_policy texts = *shared;
+		struct policy *policy = NULL;
 
 		*pair = pair_for(context, inventory);
 		arena_on_free(scratch, release_pair, pair);
 		texts.bundle = bundle_with_followed(scratch, &shared->bundle, &variant->parts);
 		r = select_variant(context, &variants, variant, inventory);
-		if (!inventory->is_offline && !texts.generation && i == 0)
-			pair->policies[SIDE_BEFORE] = policy_enforced(context->instance, 0);
 		if (r == 0)
-			r = read_side(context, inventory, &texts, pair, SIDE_AFTER);
+			r = parse_variant(context, inputs, &texts, &policy);
+		if (r == 0 && !inventory->is_offline && !texts.generation && i == 0)
+			continue_active(context->instance, policy);
+		if (r == 0)
+			r = set_input(inventory, policy, &pair->analysis.inputs[SIDE_AFTER]);
 		if (r == 0)
 			r = retag_vports(scratch, &given->retagged, &given->tag_changes,
 					 &pair->analysis);
@@ -811,17 +862,28 @@ void proof_inputs_free(struct proof_inputs *inputs)
 	inventory_free(&inputs->inventory);
 }
 
-int policy_test_texts(const struct dfw_context *context, struct arena *arena,
+/* Tests the texts with the vports and tags of `given`. `cache` may be NULL. */
+static int test_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct dated_policy *shared, const struct policy_test_arguments *given,
-		      enum test_purpose purpose, struct assertion_result_list *results)
+		      enum test_purpose purpose, struct parse_cache *cache,
+		      struct assertion_result_list *results)
 {
-	_cleanup_(proof_inputs_free) struct proof_inputs inputs = {};
+	_cleanup_(proof_inputs_free) struct proof_inputs inputs = {.cache = cache,
+								   .cache_arena = arena};
 	int r = proof_inputs_read(context, shared, given, purpose, &inputs);
 
 	if (r < 0)
 		return r;
 	r = analysis_test(&inputs.analysis, arena, results);
 	return analysis_report_errors(context, r, &inputs.analysis.errors);
+}
+
+int policy_test_in_passing(const struct dfw_context *context, struct arena *arena,
+			   const struct dated_policy *texts, struct parse_cache *cache,
+			   struct assertion_result_list *results)
+{
+	return test_texts(context, arena, texts, &(struct policy_test_arguments){}, TEST_IN_PASSING,
+			  cache, results);
 }
 
 static int run_test(const struct dfw_context *context, struct arena *arena,
@@ -837,7 +899,7 @@ static int run_test(const struct dfw_context *context, struct arena *arena,
 		return r;
 	if (arguments->traffic)
 		assertions_add_traffic(arena, &texts.bundle, arguments->traffic);
-	return policy_test_texts(context, arena, &texts, arguments, purpose, results);
+	return test_texts(context, arena, &texts, arguments, purpose, NULL, results);
 }
 OPERATION_RUNS(policy_test, run_test);
 

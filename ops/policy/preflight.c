@@ -5,9 +5,11 @@
 #include "libdfw/pins/event_text.h"
 #include "ops/policy/preflight.h"
 
-#define TIMEOUT_MS 1500
+#define TIMEOUT_MS     1500
+#define TRY_TIMEOUT_MS 60000
 
 RECORD_DEFINE(host_health, HOST_HEALTH_FIELDS);
+RECORD_DEFINE(policy_outline, POLICY_OUTLINE_FIELDS);
 RECORD_DEFINE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
 
 const struct operation operation_host_health = {
@@ -27,6 +29,33 @@ const struct operation operation_policy_probe = {
 	.runner = IN_DFWD,
 	.timeout_ms = TIMEOUT_MS,
 };
+
+const struct operation operation_policy_outline = {
+	.name = "policy-outline",
+	.signature = signature_of_policy_outline,
+	.runner = IN_DFWD,
+};
+
+const struct operation operation_policy_try = {
+	.name = "policy-try",
+	.signature = signature_of_policy_try,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.timeout_ms = TRY_TIMEOUT_MS,
+};
+
+struct policy_outline preflight_outline(const char *instance, struct arena *arena)
+{
+	const struct dfw_context here = {.instance = instance,
+					 .local = true,
+					 .reply = arena_take_json(arena, json_object())};
+	struct policy_outline outline;
+
+	if (operation_invoke(policy_outline, &here, arena, NULL, &outline) == 0)
+		return outline;
+	failure_forget();
+	return (struct policy_outline){};
+}
 
 /* Returns a warning if a host lacks the disk space for a policy of `bytes`, or if its clock is
  * wrong. Otherwise returns NULL. */

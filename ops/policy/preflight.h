@@ -26,8 +26,21 @@ RECORD_DECLARE(host_health, HOST_HEALTH_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
 
+/* What a command would otherwise have to parse the active policy for. */
+#define POLICY_OUTLINE_FIELDS(F)                                                                   \
+	F(u32, generation, VIEWER, "the active generation; 0: there is none, or it is unreadable") \
+	F(u64, assertions, VIEWER, "the number of its assertions")                                 \
+	F(string_list, filled_groups, VIEWER, "its groups with members that were added at run time")
+RECORD_DECLARE(policy_outline, POLICY_OUTLINE_FIELDS);
+
+OPERATION_DECLARE(policy_outline, empty, policy_outline);
+/* Makes all of dfwd's checks of an update, and writes nothing. */
+OPERATION_DECLARE(policy_try, policy_update, policy_write_result);
 OPERATION_DECLARE(host_health, empty, host_health);
 OPERATION_DECLARE(policy_probe, policy_bundle, policy_probe_result);
+
+/* Asks this host's dfwd. If that does not answer, the result is empty. */
+struct policy_outline preflight_outline(const char *instance, struct arena *arena);
 
 /* Appends to `blockers` each other host that may fail to activate the policy in `bundle`, and
  * passes it to the context's callback `each`. Hosts that do not answer are left out. Returns 0, or

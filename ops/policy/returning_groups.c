@@ -7,6 +7,8 @@
 #include "libdfw/store/members.h"
 #include "libdfw/store/policies.h"
 #include "policy/language/model.h"
+#include "policy/compile/group_effect.h"
+#include "ops/policy/preflight.h"
 
 /* Lists the names under which this host has members, apart from blocks and feeds. */
 static int groups_with_members(const char *instance, struct arena *arena, struct string_list *names)
@@ -18,6 +20,25 @@ static int groups_with_members(const char *instance, struct arena *arena, struct
 		if (!policy_members_are_blocks(*name) && !strchr(*name, MEMBERS_FEED))
 			*list_push(arena, names) = *name;
 	return r;
+}
+
+/* Returns the names without those whose groups dfwd knows to be in the active policy. */
+static struct string_list without_present(const char *instance, struct arena *arena,
+					  const struct policy_change *change,
+					  const struct string_list *names)
+{
+	const struct policy_outline outline = preflight_outline(instance, arena);
+	struct string_list absent = {};
+	struct hash_table present = {};
+
+	if (outline.generation != change->base.policy.generation)
+		return *names;
+	list_for_each (name, &outline.filled_groups)
+		hash_table_add_name(arena, &present, *name, name);
+	list_for_each (name, names)
+		if (!hash_table_find_name(&present, *name))
+			*list_push(arena, &absent) = *name;
+	return absent;
 }
 
 /* Returns NULL if the texts have errors. */
@@ -33,7 +54,7 @@ static struct policy *parse_quietly(const struct policy_bundle *bundle)
 
 /* Returns the names whose groups the change defines anew. The groups of a tenant's part that has
  * had no effect were never removed. */
-static struct string_list defined_anew(struct arena *arena, const struct policy_change *change,
+static struct string_list defined_anew(struct arena *arena, struct policy_change *change,
 				       const struct string_list *names)
 {
 	const struct policy_bundle saved = bundle_without_followed(arena, texts_before(change));
@@ -41,69 +62,23 @@ static struct string_list defined_anew(struct arena *arena, const struct policy_
 		bundle_only_parts(arena, &saved, &change->update.parts);
 	const struct policy_bundle later =
 		bundle_only_parts(arena, &change->whole, &change->update.parts);
-	_cleanup_policy_ struct policy *before = parse_quietly(&earlier);
-	_cleanup_policy_ struct policy *after = parse_quietly(&later);
+	const struct policy *after = parse_cache_get(arena, &change->parsed, &later)->policy;
 	struct string_list found = {};
 
 	list_for_each (name, names) {
+		const struct policy *before;
 		const struct tier *tier;
 
-		if (!before || policy_members_target(before, *name, NULL) ||
-		    !policy_members_target(after, *name, NULL))
+		if (!policy_members_target(after, *name, NULL))
+			continue;
+		before = parse_cache_get(arena, &change->parsed, &earlier)->policy;
+		if (!before || policy_members_target(before, *name, NULL))
 			continue;
 		tier = policy_tier_of_name(before, *name);
 		if (!tier || !tier->fault)
 			*list_push(arena, &found) = *name;
 	}
 	return found;
-}
-
-/* Whether an operand names the group: in a negation, or else outside of one. */
-static bool names_group(const struct operand_list *operands, const struct group *group,
-			bool negated)
-{
-	list_for_each (operand, operands)
-		if (operand->kind == OPERAND_GROUP && streq(operand->name, group->name) &&
-		    operand->negated == negated)
-			return true;
-	return false;
-}
-
-static bool rule_names_group(const struct rule *rule, const struct group *group, bool negated)
-{
-	return names_group(&rule->from, group, negated) || names_group(&rule->to, group, negated);
-}
-
-/* Whether an address could be denied something because it joins the group, or else because it
- * leaves it. `seen` has a flag for each group and each of the two. */
-static bool may_deny(const struct policy *policy, const struct group *group, bool joins,
-		     bool (*seen)[2])
-{
-	if (seen[group->index][joins])
-		return false;
-	seen[group->index][joins] = true;
-	list_for_each (outer, &policy->groups)
-		if ((names_group(&(*outer)->members, group, false) &&
-		     may_deny(policy, *outer, joins, seen)) ||
-		    (names_group(&(*outer)->exceptions, group, true) &&
-		     may_deny(policy, *outer, !joins, seen)))
-			return true;
-	for (size_t i = 0; i < policy->nr_rules; i++) {
-		const struct rule *rule = policy->rules[i];
-
-		/* It begins to match a rule that is no allowance, or ceases to match one that is no
-		 * denial. */
-		if ((rule->action != DFW_ACTION_ALLOW && rule_names_group(rule, group, !joins)) ||
-		    (!rule_denies(rule) && rule_names_group(rule, group, joins)))
-			return true;
-	}
-	return false;
-}
-
-static bool only_allows(struct arena *arena, const struct policy *policy, const struct group *group)
-{
-	return !may_deny(policy, group, true,
-			 arena_alloc(arena, policy->groups.nr * sizeof(bool[2])));
 }
 
 /* Refuses to remove members that the last generation with their group denies, since a rollback
@@ -137,7 +112,7 @@ static int check_removal(const struct dfw_context *context, const struct policy_
 		group = policy_members_target(policy, name, NULL);
 		if (!group)
 			continue;
-		if (only_allows(&arena, policy, group))
+		if (group_only_allows(policy, group))
 			return 0;
 		return fail_invalid(
 			"generation %u denies the members of group %s, and this policy would "
@@ -162,27 +137,40 @@ static int remove_members(const struct dfw_context *context, struct arena *arena
 	return operation_invoke(group_add, &quiet, arena, &arguments, &result);
 }
 
-int returning_groups_clear(const struct dfw_context *context, struct arena *arena,
-			   const struct policy_change *change)
+int returning_groups_check(const struct dfw_context *context, struct arena *arena,
+			   struct policy_change *change)
 {
 	struct string_list names = {};
-	_cleanup_policy_ struct policy *policy = NULL;
 	int r = groups_with_members(context->instance, arena, &names);
 
 	if (r < 0 || !names.nr || generation_unconfirmed(&change->base))
 		return r;
-	names = defined_anew(arena, change, &names);
+	names = without_present(context->instance, arena, change, &names);
 	if (names.nr)
-		policy = parse_quietly(&change->whole);
+		names = defined_anew(arena, change, &names);
 	list_for_each (name, &names) {
+		const struct policy *policy =
+			parse_cache_get(arena, &change->parsed, &change->whole)->policy;
 		const struct group *group = policy_members_target(policy, *name, NULL);
 
-		if (!group || !only_allows(arena, policy, group))
+		if (!group || !group_only_allows(policy, group))
 			continue;
-		if (r == 0)
-			r = check_removal(context, change, *name);
-		if (r == 0)
-			r = remove_members(context, arena, *name);
+		r = check_removal(context, change, *name);
+		if (r < 0)
+			return r;
+		*list_push(arena, &change->stale_members) = *name;
 	}
-	return r;
+	return 0;
+}
+
+int returning_groups_clear(const struct dfw_context *context, struct arena *arena,
+			   const struct policy_change *change)
+{
+	list_for_each (name, &change->stale_members) {
+		const int r = remove_members(context, arena, *name);
+
+		if (r < 0)
+			return r;
+	}
+	return 0;
 }

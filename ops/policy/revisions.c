@@ -94,10 +94,11 @@ static bool has_editor(const struct stored_token_map *tokens, const struct tier 
 }
 
 struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
+					     struct parse_cache *cache,
 					     const struct policy_bundle *bundle,
 					     const struct stored_token *new_token)
 {
-	_cleanup_draft_ struct policy_draft draft = {};
+	const struct policy *policy = NULL;
 	struct stored_token_map tokens = {};
 	struct string_list tiers = {};
 
@@ -105,10 +106,12 @@ struct string_list revisions_delegated_tiers(const char *instance, struct arena 
 		return tiers;
 	if (new_token)
 		list_push(arena, &tokens)->value = *new_token;
-	if (!tokens.nr || draft_open(&draft, bundle) < 0)
+	if (tokens.nr)
+		policy = parse_cache_get(arena, cache, bundle)->policy;
+	if (!policy)
 		return tiers;
-	list_for_each (tier, &draft.policy->tiers)
-		if ((*tier)->node && has_editor(&tokens, *tier) && !tier_steers(*tier))
+	list_for_each (tier, &policy->tiers)
+		if (has_editor(&tokens, *tier) && !tier_steers(*tier))
 			*list_push(arena, &tiers) = arena_strdup(arena, (*tier)->name);
 	return tiers;
 }
@@ -241,7 +244,8 @@ static const char *differing_part(struct history_walk *walk, const struct policy
 /* Whether the cluster has made the generation, from the writes of any authors. */
 static bool is_merge(const struct policy_generation *saved)
 {
-	return saved->author.cause && strstr(saved->author.cause, CAUSE_MERGE);
+	return saved->author.cause.kind == CHANGE_MERGE ||
+	       saved->author.cause.kind == CHANGE_PARTIAL_MERGE;
 }
 
 int revisions_last_parts(const char *instance, struct arena *arena,
@@ -256,7 +260,7 @@ int revisions_last_parts(const char *instance, struct arena *arena,
 
 		skip_to(&walk, generation_went_back_to(saved));
 		if (generation_went_back_to(saved) || saved->author.by_editor ||
-		    streq(saved->author.cause, CAUSE_DELEGATE))
+		    saved->author.cause.kind == CHANGE_DELEGATE)
 			continue;
 		skip_to(&walk, generation_restores(saved));
 		if (generation_restores(saved))
@@ -352,7 +356,7 @@ int64_t saved_policies_read(const char *instance, struct arena *arena,
 		policies->staged_policy = info;
 	}
 	if (revisions_active(instance, &active) < 0 ||
-	    saved_policy_read(db, active, &scratch, &base) < 0)
+	    saved_description_read(db, active, &scratch, &base) < 0)
 		return 0;
 	if (base.confirm)
 		policies->unconfirmed = base.confirm->began;
@@ -369,6 +373,9 @@ int policy_errors_fail(const struct dfw_context *context, int r, const struct po
 	if (!errors->nr)
 		return fail_errno(r, "the policy");
 	json_object_set_new(context->reply, "errors", policy_errors_json(errors));
+	if (errors->nr_unreported)
+		json_object_set_new(context->reply, "unreported",
+				    json_integer((json_int_t)errors->nr_unreported));
 	return fail_with(CODED(POLICY_ERRORS));
 }
 
@@ -402,7 +409,7 @@ static void describe_saved(struct arena *arena, const struct policy_generation *
 	const struct policy_author *author = &saved->author;
 
 	revision->origin =
-		(struct revision_origin){saved->policy.applied_at, author->cause, author->who,
+		(struct revision_origin){saved->policy.applied_at, author->cause.text, author->who,
 					 author->comment, saved->policy.bundle.main};
 	list_for_each (part, &saved->policy.parts)
 		if (!streq(*part, OPERATOR_PART))

@@ -9,6 +9,7 @@
 #include "libdfw/model/policy/generation.h"
 #include "libdfw/model/tokens.h"
 #include "ops/rpc/operation.h"
+#include "libdfw/model/policy/parse_cache.h"
 
 /* Sets *generation to the one that the kernel enforces, which may briefly be ahead of the disk. If
  * the kernel has none, as after boot, it is read from the disk. 0 means that there is no policy. */
@@ -28,6 +29,7 @@ int revisions_base(const char *instance, struct arena *arena, struct policy_gene
 /* Returns the bundle's tiers that have an editor, and that can have a part. `new_token` counts
  * beside the saved tokens, and may be NULL. */
 struct string_list revisions_delegated_tiers(const char *instance, struct arena *arena,
+					     struct parse_cache *cache,
 					     const struct policy_bundle *bundle,
 					     const struct stored_token *new_token);
 

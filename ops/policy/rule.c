@@ -8,7 +8,7 @@
 
 struct rule_request {
 	int (*edit_texts)(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit);
-	const char *command;	   /* the cause that `policy history` shows */
+	enum change_kind kind;
 	enum rule_outcome outcome; /* what to report if the edit changes the policy */
 	struct rule_edit edit;
 	const struct write_options *options;
@@ -88,11 +88,11 @@ static int edit_bundle(const struct dfw_context *context, struct arena *arena,
 static int try_change(const struct dfw_context *context, struct arena *arena,
 		      const struct rule_request *request, struct rule_change_result *result)
 {
-	struct policy_change change = {.options = request->options};
+	struct policy_change change = {.options = request->options,
+				       .update.author.cause.kind = request->kind};
 	struct policy_apply_result applied = {};
 	struct policy_bundle texts = {};
 	const char *rule;
-	char cause[64];
 	int r = policy_change_begin(context, arena, &change);
 
 	if (r == 0)
@@ -101,16 +101,15 @@ static int try_change(const struct dfw_context *context, struct arena *arena,
 		r = policy_change_edit(context, arena, &texts, &change);
 	if (r < 0)
 		return r;
-	if (request->options->dry_run) {
-		result->main = texts.main;
-		result->files = texts.files;
-		return 0;
-	}
 	rule = result->edited.rule;
 	/* If the tier gets a part meanwhile, the rule belongs there. */
 	policy_change_expect(arena, &change, tier_of_rule(arena, rule));
-	snprintf(cause, sizeof(cause), "%s %s", request->command, rule);
-	change.update.author.cause = cause;
+	change.update.author.cause = change_cause_of(arena, request->kind, rule);
+	if (request->options->dry_run) {
+		result->main = texts.main;
+		result->files = texts.files;
+		return policy_change_check(context, arena, &change);
+	}
 	r = policy_change_write(context, arena, &change, &applied);
 	result->written = applied.written;
 	return r;
@@ -138,7 +137,7 @@ static int add_rule(const struct dfw_context *context, struct arena *arena,
 {
 	const struct rule_request request = {
 		.edit_texts = rule_edit_add,
-		.command = "rule add",
+		.kind = CHANGE_RULE_ADD,
 		.outcome = RULE_OUTCOME_ADDED,
 		.edit.rule = arguments->rule,
 		.edit.tier = arguments->tier,
@@ -156,7 +155,7 @@ static int delete_rule(const struct dfw_context *context, struct arena *arena,
 {
 	const struct rule_request request = {
 		.edit_texts = rule_edit_remove,
-		.command = "rule del",
+		.kind = CHANGE_RULE_DEL,
 		.outcome = RULE_OUTCOME_DELETED,
 		.edit.rule = arguments->rule,
 		.edit.tier = arguments->tier,

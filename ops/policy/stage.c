@@ -137,7 +137,9 @@ static int check_still_staged(const struct policy_change *change,
 static int promote_staged(const struct dfw_context *context, struct arena *arena,
 			  const struct write_options *options, struct policy_apply_result *result)
 {
-	struct policy_change change = {.options = options, .update.author.cause = "promote"};
+	struct policy_change change = {.options = options,
+				       .update.author.cause =
+					       change_cause_of(arena, CHANGE_PROMOTE, NULL)};
 	struct discarded_stage_list hosts;
 	struct policy_update staged;
 	int r = revisions_staged(context->instance, arena, &staged);

@@ -61,6 +61,7 @@ RECORD_DECLARE(policy_to_check, POLICY_TO_CHECK_FIELDS);
 
 #define CHECKED_POLICY_FIELDS(F)                                                           \
 	F(u64_map, started, OPERATOR, "when each rule with `for` began")                   \
+	F(u64_map, ids, OPERATOR, "the ids of the displaced rules")                        \
 	F(u32, generation, OPERATOR, "the generation that was active during the check")    \
 	F(optional_string, reverted, OPERATOR, "when that one's commit-confirm timed out") \
 	F(optional_policy_generation, own, OPERATOR, "that generation, if it was asked for")

@@ -117,6 +117,8 @@ DFWSYNCD(policy_publish)
 DFWSYNCD(policy_wait)
 DFWD(policy_notes)
 DFWD(policy_probe)
+DFWD(policy_try)
+DFWD(policy_outline)
 DFWD(sandbox_failed)
 
 /* Followers */

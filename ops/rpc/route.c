@@ -119,6 +119,9 @@ static int reply_fail(const struct dfw_context *context, int daemon, const struc
 	if (reply->errors.nr)
 		json_object_set_new(context->reply, "errors",
 				    record_encode(string_list, &reply->errors));
+	if (reply->unreported)
+		json_object_set_new(context->reply, "unreported",
+				    record_encode(u64, &reply->unreported));
 	return with_code(&reply->coded, fail(errno_of_reply(reply), "%s", reply->error));
 }
 

@@ -213,6 +213,11 @@ static void test_rollout(void)
 		CHECK(!compiles("link-policy-prepare") && !compiles("link-policy-flip"));
 		CHECK(compiles("link-policy-prepare"));
 	}
+	TEST("...also on the writer, which checks it first")
+	{
+		queue.rollout_expires_ns = 0;
+		CHECK(compiles("link-policy-check") && !compiles("link-policy-prepare"));
+	}
 	TEST("...but again after a change of vports, or a long wait")
 	{
 		submits("vport", "vport-set", NULL);

@@ -388,8 +388,10 @@ void redact_errors(const struct scope *scope, json_t *reply)
 
 	/* With any other error code, the error lines refer to the whole policy, so the editor must
 	 * not see them. */
-	if (reply_code(reply) != ERROR_POLICY_ERRORS)
+	if (reply_code(reply) != ERROR_POLICY_ERRORS) {
 		json_object_del(reply, "errors");
+		json_object_del(reply, "unreported");
+	}
 	redact_error(scope, reply);
 	json_array_foreach (json_object_get(reply, "missing"), i, missing)
 		redact_error(scope, missing);

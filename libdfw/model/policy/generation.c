@@ -6,6 +6,7 @@
 #include "common/base/log.h"
 #include "common/base/util.h"
 #include "libdfw/model/policy/zones.h"
+#include "policy/language/rule_ids.h"
 
 RECORD_DEFINE(dated_policy, DATED_POLICY_FIELDS);
 RECORD_DEFINE(confirm_deadline, CONFIRM_DEADLINE_FIELDS);
@@ -92,6 +93,22 @@ void dated_policy_continue(const struct dated_policy *active, struct policy *pol
 	set_starts(policy, &active->started, time(NULL));
 }
 
+static void take_ids_and_starts(const struct dated_policy *dated, struct policy *policy)
+{
+	policy_keep_ids(policy, &dated->ids);
+	set_starts(policy, &dated->started, dated_policy_time(dated));
+}
+
+int dated_policy_complete(const struct dated_policy *dated, struct policy *policy,
+			  struct policy_errors *errors)
+{
+	const int r = policy_check_zones(policy, &host_zones, errors);
+
+	if (r == 0)
+		take_ids_and_starts(dated, policy);
+	return r;
+}
+
 int dated_policy_parse(const struct dated_policy *dated, struct policy **policy,
 		       struct policy_errors *errors)
 {
@@ -103,8 +120,8 @@ int dated_policy_parse_changed(const struct dated_policy *dated, const struct kn
 {
 	const int r = bundle_parse_changed(&dated->bundle, known, policy, errors);
 
-	if (r == 0 && (dated->applied_at || dated->started.nr))
-		set_starts(*policy, &dated->started, dated_policy_time(dated));
+	if (r == 0)
+		take_ids_and_starts(dated, *policy);
 	return r;
 }
 
@@ -150,12 +167,10 @@ uint32_t generation_went_back_to(const struct policy_generation *generation)
 
 uint32_t generation_restores(const struct policy_generation *generation)
 {
-	const char *cause = string_or(generation->author.cause, "");
-	unsigned int number;
+	const struct change_cause *cause = &generation->author.cause;
 
-	if (sscanf(cause, CAUSE_ROLLBACK "%9u", &number) == 1 ||
-	    sscanf(cause, CAUSE_EDITOR_ROLLBACK "%9u", &number) == 1)
-		return number;
+	if (cause->kind == CHANGE_ROLLBACK || cause->kind == CHANGE_EDITOR_ROLLBACK)
+		return cause->generation;
 	return 0;
 }
 
@@ -255,7 +270,8 @@ int generation_merge(struct arena *arena, const struct policy_generation *latest
 	if (!parts.nr)
 		*list_push(arena, &parts) = OPERATOR_PART;
 	*next = (struct policy_generation){.author = update->author};
-	next->author.cause = string_or(update->author.cause, "apply");
+	if (!next->author.cause.text)
+		next->author.cause = change_cause_of(arena, CHANGE_APPLY, NULL);
 	next->policy.bundle = bundle_take_parts(arena, &present, &update->bundle, &parts);
 	next->policy.parts = bundle_changed_parts(arena, &present, &next->policy.bundle);
 	merge_confirm(arena, latest, update, &parts, next);

@@ -11,12 +11,14 @@
  */
 
 #include "libdfw/model/policy/bundle.h"
+#include "libdfw/model/policy/change_cause.h"
 
 #define DATED_POLICY_FIELDS(F)                                                                   \
 	F(u32, generation, VIEWER, "its number; 0: it has none yet", .omit_empty = true)         \
 	F(optional_string, applied_at, VIEWER, "time when it became active", .omit_empty = true) \
 	F(u64_map, started, VIEWER, "when each rule with `for` began, in seconds since 1970",    \
 	  .omit_empty = true)                                                                    \
+	F(u64_map, ids, VIEWER, "the ids of its displaced rules", .omit_empty = true)            \
 	F(string_list, parts, VIEWER, "the parts that it has changed", .omit_empty = true)       \
 	F(policy_bundle, bundle, VIEWER, "", .embedded = true)
 RECORD_DECLARE(dated_policy, DATED_POLICY_FIELDS);
@@ -43,7 +45,7 @@ RECORD_DECLARE(confirm_deadline, CONFIRM_DEADLINE_FIELDS);
 RECORD_DECLARE(policy_confirm, POLICY_CONFIRM_FIELDS);
 
 #define POLICY_AUTHOR_FIELDS(F)                                                                    \
-	F(optional_string, cause, VIEWER, "the command", .omit_empty = true)                       \
+	F(change_cause, cause, VIEWER, "the command", .omit_empty = true)                          \
 	F(optional_string, who, VIEWER, "the user, as the audit log names it", .omit_empty = true) \
 	F(optional_string, comment, VIEWER, "the user's comment", .omit_empty = true)              \
 	F(boolean, by_editor, VIEWER, "the user is an editor", .omit_empty = true)
@@ -89,32 +91,18 @@ RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 	F(boolean, allow_lockout, VIEWER, "skip the lockout check")
 RECORD_DECLARE(policy_update, POLICY_UPDATE_FIELDS);
 
-/* Causes, each followed by the generation whose texts are restored. Only an operator's rollback is
- * a brake, which overtakes other changes and need not compile. */
-#define CAUSE_ROLLBACK	      "rollback to "
-#define CAUSE_EDITOR_ROLLBACK "return to "
-
-/* The cause of a generation that only makes the parts of newly delegated tiers. */
-#define CAUSE_DELEGATE "delegate"
-
-/* Causes of the generation that takes parts from the losing side of a fork. */
-#define CAUSE_MERGE	    "merge of a fork"
-#define CAUSE_PARTIAL_MERGE "partial merge of a fork"
-
-/* `cause` may be NULL. */
-static inline bool cause_is_rollback(const char *cause)
-{
-	return cause && strncmp(cause, CAUSE_ROLLBACK, strlen(CAUSE_ROLLBACK)) == 0;
-}
-
 /* ---- Times ----------------------------------------------------------------------------------- */
 
-/* Like bundle_parse(). A rule with `for` starts at its time in `started`, or at `applied_at`. */
+/* Like bundle_parse(). A rule with `for` starts at its time in `started`, or at `applied_at`.
+ * The rules get their `ids`. */
 int dated_policy_parse(const struct dated_policy *dated, struct policy **policy,
 		       struct policy_errors *errors);
 /* Likewise, with `known` as in struct parse_job. */
 int dated_policy_parse_changed(const struct dated_policy *dated, const struct known_files *known,
 			       struct policy **policy, struct policy_errors *errors);
+/* Does the rest of dated_policy_parse() for a policy from bundle_parse_texts(). */
+int dated_policy_complete(const struct dated_policy *dated, struct policy *policy,
+			  struct policy_errors *errors);
 /* Evaluates the timed rules of a policy as if it replaced `active` now. */
 void dated_policy_continue(const struct dated_policy *active, struct policy *policy);
 /* Returns `applied_at` in seconds since 1970, or the current time if there is none. */

@@ -15,6 +15,7 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"
+#include "common/encoding/json_fast.h"
 
 #define OBJECT_MAX   (16 << 20) /* the largest object that the core transfers */
 #define TIMEOUT_MS   10000	/* an apply waits this long for the previous one, and for dfwd */
@@ -145,7 +146,7 @@ int generations_prepare(struct syncd *d, const struct generation *generation)
 	stored = stored_generation(d, &arena, generation);
 	/* dfwd is still compiling an earlier generation. Wait for that, unless the new one is a
 	 * rollback, for which dfwd cancels the compilation. */
-	if (prepares_earlier && (!stored || !cause_is_rollback(stored->author.cause)))
+	if (prepares_earlier && (!stored || stored->author.cause.kind != CHANGE_ROLLBACK))
 		return r;
 	if (!stored)
 		return -EBADMSG;
@@ -523,8 +524,8 @@ static int keep_object(struct syncd *d, const struct policy_generation *generati
 		       struct digest *name)
 {
 	_cleanup_json_ json_t *object = record_encode(policy_generation, generation);
-	_cleanup_free_ char *text = json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS);
-	size_t nr = text ? strlen(text) : 0;
+	size_t nr;
+	_cleanup_free_ char *text = json_fast_dump(object, JSON_SORT_KEYS, &nr);
 
 	if (!text)
 		return fail_errno(-ENOMEM, "the policy");
@@ -545,7 +546,7 @@ static struct policy_content describe_generation(const struct policy_generation 
 	return (struct policy_content){
 		.generation = *generation,
 		.applied_at = stored->policy.applied_at,
-		.cause = stored->author.cause,
+		.cause = stored->author.cause.text,
 		.comment = stored->author.comment,
 	};
 }
@@ -577,7 +578,7 @@ SYNCD_SERVES(policy_inherit, inherit_policy);
 
 static bool is_rollback(const struct apply *apply)
 {
-	return cause_is_rollback(apply->update.author.cause);
+	return apply->update.author.cause.kind == CHANGE_ROLLBACK;
 }
 
 /* Returns the generation to merge the update into, or NULL if it has not arrived yet. dfwd's own
@@ -665,7 +666,7 @@ static void rank_parts(const struct apply *apply, struct arena *arena,
 	/* A delegation takes rules from the operator's text, so it conflicts with a concurrent
 	 * write of that. But it does not settle a dispute about it. */
 	*list_push(arena, &source) = OPERATOR_PART;
-	if (streq(next->author.cause, CAUSE_DELEGATE) && !revisions_await_write(apply->d, &source))
+	if (next->author.cause.kind == CHANGE_DELEGATE && !revisions_await_write(apply->d, &source))
 		*part_rank(arena, &next->ranks, OPERATOR_PART) = rank;
 }
 
@@ -678,9 +679,13 @@ static int write_generation(struct apply *apply, struct arena *arena,
 	int r;
 
 	policy_starts_add(arena, &starts, &apply->merge.started);
-	/* If dfwd has checked the update against an older generation, it has missed some starts. */
-	if (latest->policy.generation != apply->checked.generation)
+	/* If dfwd has checked the update against an older generation, it has missed some starts
+	 * and ids. */
+	if (latest->policy.generation != apply->checked.generation) {
 		policy_starts_add(arena, &starts, &latest->policy.started);
+		policy_starts_add(arena, &next->policy.ids, &latest->policy.ids);
+	}
+	policy_starts_add(arena, &next->policy.ids, &apply->checked.ids);
 	policy_starts_add(arena, &starts, &apply->checked.started);
 	generation_set_starts(arena, next, starts);
 	next->policy.applied_at = apply->checked_at;

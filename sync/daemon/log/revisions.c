@@ -9,6 +9,7 @@
 #include "common/base/log.h"
 #include "sync/daemon/daemon.h"
 #include "common/base/util.h"
+#include "common/encoding/json_fast.h"
 
 #define FETCH_MS    250
 #define FETCH_TRIES 40
@@ -27,7 +28,7 @@ struct policy_generation *stored_generation(struct syncd *d, struct arena *arena
 	bytes = disk_object_get(&d->disk, &generation->object, &nr);
 	if (!bytes)
 		return NULL;
-	json = json_loadb((const char *)bytes, nr, 0, NULL);
+	json = json_fast_load((const char *)bytes, nr, 0);
 	if (record_decode(optional_policy_generation, json, arena, &stored) < 0 || !stored)
 		return NULL;
 	if (generation_check_format(stored) < 0) {
@@ -56,7 +57,8 @@ static bool is_new_fork(const struct ancestry *ancestry, const struct logged_pol
 {
 	list_for_each (policy, &ancestry->policies)
 		if (!policy->orphaned &&
-		    !streq(policy->activation->policy.cause, CAUSE_PARTIAL_MERGE))
+		    change_cause_decode(policy->activation->policy.cause).kind !=
+			    CHANGE_PARTIAL_MERGE)
 			return lost->orphaned && (!lost->number || lost->number > policy->number);
 	return false;
 }
@@ -306,7 +308,7 @@ static void take_lost_parts(struct syncd *d, struct arena *arena,
 	struct string_list differing, taken = {};
 
 	if (!lost) {
-		merge->update.author.cause = CAUSE_PARTIAL_MERGE;
+		merge->update.author.cause = change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
 		return;
 	}
 	differing = bundle_changed_parts(arena, merged, &confirmed_policy(lost)->bundle);
@@ -320,12 +322,14 @@ static void take_lost_parts(struct syncd *d, struct arena *arena,
 
 		/* The active side's write stays, since no lost policy would report its loss. */
 		if (differs && rank > *highest && is_concurrent(d, entry, &last)) {
-			merge->update.author.cause = CAUSE_PARTIAL_MERGE;
+			merge->update.author.cause =
+				change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
 			continue;
 		}
 		if (differs &&
 		    is_rank_of_new_fork(sync_ancestry(d->cluster.sync), MIN(rank, *highest)))
-			merge->update.author.cause = CAUSE_PARTIAL_MERGE;
+			merge->update.author.cause =
+				change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
 		if (rank > *highest)
 			*list_push(arena, &taken) = write->key;
 		*highest = MAX(rank, *highest);
@@ -339,7 +343,8 @@ struct fork_merge revisions_merge(struct syncd *d, struct arena *arena)
 {
 	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
 	const struct policy_generation *active = NULL;
-	struct fork_merge merge = {.update.author.cause = CAUSE_MERGE};
+	struct fork_merge merge = {.update.author.cause =
+					   change_cause_of(arena, CHANGE_MERGE, NULL)};
 	struct digest superseded = {};
 	uint32_t newest = 0;
 
@@ -437,8 +442,9 @@ static bool save_policy(struct syncd *d, const struct logged_policy *policy)
 	stored->confirm = NULL;
 	if (policy->orphaned) {
 		stored->lost = entry->policy.generation.number;
-		stored->author.cause = arena_printf(&arena, "lost in a fork: was %u on host %s",
-						    stored->lost, entry->where);
+		stored->author.cause = change_cause_of(
+			&arena, CHANGE_LOST,
+			arena_printf(&arena, "was %u on host %s", stored->lost, entry->where));
 	}
 	d->revisions.saving = dfwd_call(d, link_policy_save, stored, on_generation_saved, d) == 0;
 	return true;
