@@ -8,6 +8,8 @@
 #include <stdio_ext.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
 
 #include "common/base/arena.h"
 #include "common/system/heap_limit.h"
@@ -16,7 +18,10 @@
 /* Blocks double in size, so that an arena for one small record stays small. */
 #define MIN_BLOCK_BYTES 1024U
 #define MAX_BLOCK_BYTES (64U << 10)
-#define ALIGNMENT	alignof(max_align_t)
+/* An arena with this much, such as a large policy, goes on in blocks of this size. They get huge
+ * pages, since page faults would take a quarter of the time that fills them. */
+#define HUGE_BLOCK_BYTES (8U << 20)
+#define ALIGNMENT	 alignof(max_align_t)
 
 /* AddressSanitizer sees only whole blocks, unless it is told which bytes are in use. */
 #ifdef __SANITIZE_ADDRESS__
@@ -32,6 +37,7 @@ struct arena_block {
 	struct arena_block *next;
 	size_t used;
 	size_t capacity;
+	size_t earlier_bytes; /* in the blocks that small allocations have filled before */
 	alignas(max_align_t) unsigned char bytes[];
 };
 
@@ -97,10 +103,27 @@ static size_t next_block_bytes(const struct arena_block *last, size_t bytes)
 
 	if (bytes > MAX_BLOCK_BYTES / 4)
 		return bytes;
+	if (last && last->earlier_bytes >= HUGE_BLOCK_BYTES)
+		return HUGE_BLOCK_BYTES;
 	while (capacity < MAX_BLOCK_BYTES &&
 	       (capacity <= bytes || (last && capacity <= last->capacity)))
 		capacity *= 2;
 	return capacity;
+}
+
+static struct arena_block *new_block(size_t capacity)
+{
+	const size_t bytes = sizeof(struct arena_block) + capacity;
+	char *memory;
+	size_t in_page;
+
+	/* calloc, since the pages of a big block come zeroed from the kernel. */
+	if (capacity != HUGE_BLOCK_BYTES)
+		return must_have(calloc(1, bytes));
+	memory = must_have(malloc(bytes));
+	in_page = (uintptr_t)memory % (size_t)getpagesize();
+	madvise(memory - in_page, in_page + bytes, MADV_HUGEPAGE);
+	return memset(memory, 0, bytes);
 }
 
 void *arena_alloc(struct arena *arena, size_t bytes)
@@ -116,8 +139,7 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 	if (!block || bytes > block->capacity - block->used) {
 		capacity = next_block_bytes(block, bytes);
 		heap_limit_charge(capacity);
-		/* calloc, since the pages of a big block come zeroed from the kernel. */
-		block = must_have(calloc(1, sizeof(*block) + capacity));
+		block = new_block(capacity);
 		block->capacity = capacity;
 		ASAN_POISON_MEMORY_REGION(block->bytes, capacity);
 		if (capacity == bytes && arena->blocks) {
@@ -126,6 +148,9 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 			arena->blocks->next = block;
 		} else {
 			block->next = arena->blocks;
+			if (block->next)
+				block->earlier_bytes =
+					block->next->earlier_bytes + block->next->capacity;
 			arena->blocks = block;
 		}
 	}

@@ -2,6 +2,9 @@
 /* The inside of a sandbox: gives up all privileges, and then runs the jobs of its parent.
  *
  * A job is the function that handles one request. */
+#include <limits.h>
+#include <malloc.h>
+#include <sys/mman.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -17,7 +20,8 @@
 #include "common/system/syscall_rules.h"
 #include "common/base/util.h"
 
-#define PARENT STDIN_FILENO
+#define PARENT		      STDIN_FILENO
+#define HEAP_ALLOCATION_BYTES (32 << 20) /* larger allocations get their own mappings */
 
 /* ---- Confinement ----------------------------------------------------------------------------- */
 
@@ -30,6 +34,8 @@ static const struct syscall_rule allowed_calls[] = {
 	ALLOW(mmap),
 	ALLOW(mremap),
 	ALLOW(munmap),
+	ALLOW_IF(madvise, 2, MADV_DONTNEED),
+	ALLOW_IF(madvise, 2, MADV_HUGEPAGE),
 	ALLOW(getrandom), /* for the keys of hash tables */
 	ALLOW(sysinfo),	  /* qsort() asks for the size of the memory */
 	ALLOW(clock_gettime),
@@ -160,6 +166,9 @@ void sandbox_serve(unsigned long mib)
 {
 	struct codec request = {};
 
+	/* The compiler follows the parser in this process, and can reuse its pages. */
+	mallopt(M_TRIM_THRESHOLD, INT_MAX);
+	mallopt(M_MMAP_THRESHOLD, HEAP_ALLOCATION_BYTES);
 	if (!confine_process(mib))
 		_exit(SANDBOX_EXIT_NO_START);
 	arena_try(run_jobs, &request);

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "libdfw/control/audit_diff.h"
-#include "libdfw/model/policy/bundle.h"
+#include "libdfw/model/policy/parse_cache.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/followed.h"
 #include "libdfw/store/policies.h"
@@ -134,6 +134,12 @@ static void begin_confirm(const struct policies *policies, struct arena *arena,
 	commit_confirm_begin(arena, &active, next);
 }
 
+static void forget_parsed(struct policies *policies)
+{
+	policy_free(TAKE_PTR(policies->parsed.policy));
+	arena_free(&policies->parsed.arena);
+}
+
 static int parse_generation(const struct policies *policies, const struct policy_generation *saved,
 			    bool is_rollback, struct policy **policy, struct policy_errors *errors)
 {
@@ -150,6 +156,37 @@ static int parse_generation(const struct policies *policies, const struct policy
 		sandbox_bypass(false);
 	}
 	return r;
+}
+
+/* Keeps the policy of a generation that will come again: in a later attempt, or in the next step of
+ * its rollout. A policy with displaced rules is not as the parser has made it. */
+static void keep_parsed(struct policies *policies, const struct policy_generation *next,
+			struct policy **policy)
+{
+	if (!*policy || next->policy.ids.nr)
+		return;
+	forget_parsed(policies);
+	record_copy(policy_bundle, &policies->parsed.arena, &policies->parsed.bundle,
+		    &generation_in_force(next)->bundle);
+	policies->parsed.followed_changes = policies->realised->followed_changes;
+	policies->parsed.policy = TAKE_PTR(*policy);
+}
+
+/* Like parse_generation(), but takes the policy from keep_parsed() if it has the same texts. */
+static int parse_next(struct policies *policies, const struct policy_generation *next,
+		      struct policy **policy, struct policy_errors *errors)
+{
+	const bool is_rollback = next->author.cause.kind == CHANGE_ROLLBACK;
+	const struct dated_policy *texts = generation_in_force(next);
+
+	if (is_rollback || !policies->parsed.policy ||
+	    policies->parsed.followed_changes != policies->realised->followed_changes ||
+	    !parse_cache_same_texts(&policies->parsed.bundle, &texts->bundle))
+		return parse_generation(policies, next, is_rollback, policy, errors);
+	*policy = TAKE_PTR(policies->parsed.policy);
+	forget_parsed(policies);
+	*errors = (struct policy_errors){};
+	return dated_policy_complete(texts, *policy, errors);
 }
 
 /* Parses a generation that must become active, even if that closes a follower's part. */
@@ -216,12 +253,11 @@ static void settle_starts(const struct policies *policies, struct arena *arena,
 }
 
 /* Parses a generation that is being written on this host. The caller frees *policy in any case. */
-static int parse_update(const struct policies *policies, struct arena *arena,
+static int parse_update(struct policies *policies, struct arena *arena,
 			const struct policy_update *update, struct policy_generation *next,
 			struct policy **policy, struct policy_errors *errors)
 {
-	const bool is_rollback = next->author.cause.kind == CHANGE_ROLLBACK;
-	const int r = parse_generation(policies, next, is_rollback, policy, errors);
+	const int r = parse_next(policies, next, policy, errors);
 
 	if (r < 0)
 		return r;
@@ -360,6 +396,8 @@ int policies_apply(struct policies *policies, struct arena *arena,
 		r = store_prepare(&policies->store, next);
 	if (r == 0)
 		r = activate_generation(policies, revision, applied);
+	if (r == -EINPROGRESS)
+		keep_parsed(policies, next, &policy);
 	take_policy(policies, &policy, next->author.cause.text, "", applied);
 	return r;
 }
@@ -491,17 +529,20 @@ int policies_check(struct policies *policies, struct arena *arena,
 		   struct policy_errors *errors)
 {
 	_cleanup_policy_ struct policy *policy = NULL;
-	const int r = parse_update(policies, arena, update, next, &policy, errors);
+	int r = parse_update(policies, arena, update, next, &policy, errors);
 
 	policies->has_freed_policy = true;
 	if (r < 0)
 		return r;
-	return check_generation(policies->realised, update, next->author.cause.kind, policy,
-				errors);
+	r = check_generation(policies->realised, update, next->author.cause.kind, policy, errors);
+	if (r == 0 || r == -EINPROGRESS)
+		keep_parsed(policies, next, &policy);
+	return r;
 }
 
 void policies_trim(struct policies *policies)
 {
+	forget_parsed(policies);
 	if (!policies->has_freed_policy || policies->prepared.policy)
 		return;
 	policies->has_freed_policy = false;
@@ -510,6 +551,7 @@ void policies_trim(struct policies *policies)
 
 void policies_drop_prepared(struct policies *policies)
 {
+	forget_parsed(policies);
 	store_abort(&policies->store);
 	policy_free(policies->prepared.policy);
 	policies->prepared.policy = NULL;
@@ -518,11 +560,11 @@ void policies_drop_prepared(struct policies *policies)
 }
 
 /* Parses and compiles a generation of the cluster, even if that closes a follower's part. */
-static int check_decided(const struct policies *policies, const struct policy_generation *next,
+static int check_decided(struct policies *policies, const struct policy_generation *next,
 			 struct policy **policy, struct policy_errors *errors)
 {
 	const enum change_kind kind = next->author.cause.kind;
-	int r = parse_generation(policies, next, kind == CHANGE_ROLLBACK, policy, errors);
+	int r = parse_next(policies, next, policy, errors);
 
 	if (r == 0)
 		r = check_generation(policies->realised, NULL, kind, *policy, errors);
@@ -543,6 +585,8 @@ int policies_prepare(struct policies *policies, struct arena *arena, struct poli
 	r = check_decided(policies, next, &policy, errors);
 	if (r == 0)
 		r = sandbox_task_commit();
+	if (r == -EINPROGRESS)
+		keep_parsed(policies, next, &policy);
 	if (r < 0)
 		return r;
 	policies_drop_prepared(policies);

@@ -26,6 +26,13 @@ struct policies {
 		/* retry backoff in seconds; pause is 0 while the kernel is up to date */
 		unsigned int wait, pause;
 	} retry;
+	/* The latest policy that was parsed for a change, until that goes on. */
+	struct {
+		struct arena arena;
+		struct policy_bundle bundle;
+		struct policy *policy;
+		int64_t followed_changes;
+	} parsed;
 	/* The cluster's next generation: checked, saved and ready to be activated. */
 	struct {
 		struct arena arena;

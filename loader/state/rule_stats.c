@@ -18,6 +18,7 @@
 struct stats_entry {
 	struct dfw_rule_total_key rule;
 	uint8_t action;		  /* the rule's action when these hits were counted; 0: unknown */
+	uint8_t wanted_action;	  /* its action in the policy of the latest want_rules(), or 0 */
 	int64_t since;		  /* when the rule appeared */
 	struct hit_counts gone;	  /* hits on removed vports, and from before a reboot */
 	struct hit_counts now;	  /* the kernel's counts in the last round; a reboot clears them */
@@ -191,14 +192,18 @@ static void want_rules(const struct policy *policy)
 {
 	struct policy_rule rule;
 
+	list_for_each (entry, &stats)
+		entry->wanted_action = 0;
 	for (size_t i = 0; policy && policy_nth_rule(policy, i, &rule); i++)
 		for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++) {
 			const struct dfw_rule_total_key key = {rule.id, direction};
 			struct stats_entry *entry =
 				rule.asked[direction] ? entry_of_rule(&key) : NULL;
 
-			if (entry)
-				entry->wanted = true;
+			if (!entry)
+				continue;
+			entry->wanted = true;
+			entry->wanted_action = (uint8_t)rule.action;
 		}
 }
 
@@ -252,8 +257,10 @@ void rule_stats_follow(const struct vports *vports, const struct policy *policy)
 	changed = calloc(stats.nr + 1, sizeof(*changed));
 	for (size_t i = 0; changed && i < stats.nr; i++) {
 		struct stats_entry *entry = &stats.items[i];
-		const uint8_t action = (uint8_t)policy_rule_action(policy, entry->rule.rule);
+		uint8_t action = entry->wanted_action;
 
+		if (!action)
+			action = (uint8_t)policy_rule_action(policy, entry->rule.rule);
 		if (!action || action == entry->action)
 			continue;
 		if (entry->action) {

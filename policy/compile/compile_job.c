@@ -3,6 +3,8 @@
  * sandboxes. This file has both the parent's and the child's side of each request: the full
  * compile, and the incremental changes that follow it. The address list holds the members
  * that were added to groups at run time. */
+#include <malloc.h>
+
 #include "policy/compile/compile_job.h"
 #include "common/system/sandbox.h"
 #include "common/base/util.h"
@@ -392,6 +394,7 @@ static bool serve_compile(struct codec *request, struct codec *reply)
 		policy_free((struct policy *)input->policy);
 	} else {
 		own_tables = job.compiled;
+		malloc_trim(0); /* this process stays */
 	}
 	return errors.nr == 0;
 }

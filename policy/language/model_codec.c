@@ -12,6 +12,7 @@
 #include "policy/language/parsed_file.h"
 #include "common/system/sandbox.h"
 #include "common/base/util.h"
+#include "policy/language/traffic.h"
 
 #define DAY_MINUTES (24 * 60)
 
@@ -22,6 +23,7 @@ struct model_codec {
 	const char *file; /* the file name of the previous place, which is not sent again */
 	struct arena scratch;
 	struct hash_table services; /* by name */
+	struct hash_table traffic;  /* by traffic_key(); it is sent only once */
 	struct steering_names steering;
 	/* The nodes of the syntax tree are numbered in the order of the message. */
 	struct syntax_nodes nodes;
@@ -486,6 +488,8 @@ static void code_rule_options(struct codec *codec, struct rule *rule)
 static void code_rule_services(struct model_codec *model, struct rule *rule)
 {
 	struct codec *codec = model->codec;
+	const struct traffic *shared;
+	uint64_t key;
 
 	code_items(model, &rule->services, ANY_NESTING);
 	if (model->form->is_fragment)
@@ -494,8 +498,18 @@ static void code_rule_services(struct model_codec *model, struct rule *rule)
 		codec_set(codec, rule->traffic, &rule->services.items[0].service->traffic);
 		return;
 	}
+	key = traffic_key(rule);
+	shared = hash_table_find(&model->traffic, &key, sizeof(key));
+	if (shared) {
+		codec_set(codec, rule->traffic, shared);
+		return;
+	}
 	codec_new(codec, rule->traffic, 1);
 	code_traffic(codec, (struct traffic *)rule->traffic);
+	if (key)
+		hash_table_add(&model->scratch, &model->traffic,
+			       arena_copy(&model->scratch, &key, sizeof(key)), sizeof(key),
+			       (void *)rule->traffic);
 }
 
 /* Codes the generated rule that may follow `rule`, such as one that rejects QUIC. It shares the

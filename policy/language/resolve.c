@@ -19,6 +19,7 @@ struct resolver {
 	struct parser *parser;
 	struct policy *policy;
 	struct hash_table services;
+	struct hash_table traffic; /* by traffic_key() */
 	/* The definitions being walked, for the message about a cycle. */
 	const char *path[MODEL_MAX_NESTING + 1];
 	size_t path_len;
@@ -519,6 +520,8 @@ static void check_comparison(struct resolver *resolver, const struct rule *rule)
 
 static void resolve_services(struct resolver *resolver, struct rule *rule)
 {
+	const uint64_t key = traffic_key(rule);
+	struct arena *arena = &resolver->policy->arena;
 	struct traffic *traffic;
 	bool known = true;
 
@@ -540,11 +543,17 @@ static void resolve_services(struct resolver *resolver, struct rule *rule)
 		rule->traffic = &rule->services.items[0].service->traffic;
 		return;
 	}
-	traffic = arena_alloc(&resolver->policy->arena, sizeof(*traffic));
+	rule->traffic = hash_table_find(&resolver->traffic, &key, sizeof(key));
+	if (rule->traffic)
+		return;
+	traffic = arena_alloc(arena, sizeof(*traffic));
+	if (key)
+		hash_table_add(arena, &resolver->traffic, arena_copy(arena, &key, sizeof(key)),
+			       sizeof(key), traffic);
 	traffic->any = rule->services.nr == 0;
 	for (size_t i = 0; i < rule->services.nr; i++)
 		add_traffic(resolver, traffic, &rule->services.items[i]);
-	traffic_finish(&resolver->policy->arena, traffic);
+	traffic_finish(arena, traffic);
 	rule->traffic = traffic;
 }
 

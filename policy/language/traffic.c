@@ -227,6 +227,18 @@ int traffic_add(struct arena *arena, struct traffic *traffic, const struct servi
 	return 0;
 }
 
+uint64_t traffic_key(const struct rule *rule)
+{
+	const struct service_item *item = rule->services.items;
+	const struct range *ports;
+
+	if (rule->services.nr != 1 || item->kind != ITEM_PROTOCOL || item->helper ||
+	    item->sources.nr || item->destinations.nr != 1)
+		return 0;
+	ports = &item->destinations.items[0];
+	return (uint64_t)item->protocol << 32 | ports->low << 16 | ports->high;
+}
+
 void traffic_finish(struct arena *arena, struct traffic *traffic)
 {
 	bool constrained = false;

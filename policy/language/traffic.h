@@ -28,4 +28,8 @@ void traffic_fields(struct arena *arena, const struct rule *rule, struct range_l
  * be unknown for a flow. */
 bool rule_asks_header(const struct rule *rule);
 
+/* Returns a number that is equal for rules whose only service is the same range of destination
+ * ports, or 0 for any other rule. Such rules share one struct traffic. */
+uint64_t traffic_key(const struct rule *rule);
+
 #endif

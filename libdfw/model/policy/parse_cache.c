@@ -2,7 +2,7 @@
 /* Parses equal texts only once. */
 #include "libdfw/model/policy/parse_cache.h"
 
-static bool have_same_texts(const struct policy_bundle *a, const struct policy_bundle *b)
+bool parse_cache_same_texts(const struct policy_bundle *a, const struct policy_bundle *b)
 {
 	if (!streq(a->main, b->main) || a->files.nr != b->files.nr)
 		return false;
@@ -27,7 +27,7 @@ const struct parsed_texts *parse_cache_get(struct arena *arena, struct parse_cac
 	struct parsed_texts *parsed;
 
 	list_for_each (known, cache)
-		if (have_same_texts(&(*known)->bundle, bundle))
+		if (parse_cache_same_texts(&(*known)->bundle, bundle))
 			return *known;
 	parsed = arena_new(arena, struct parsed_texts, 1);
 	arena_on_free(arena, release_parsed, parsed);
