@@ -126,45 +126,6 @@ static void add_first_tier(struct resolver *resolver)
 		policy->groups.items[i]->built_in = true;
 }
 
-const struct group *policy_group(const struct policy *policy, const char *name)
-{
-	return hash_table_find_name(&policy->groups_by_name, name);
-}
-
-const struct group *policy_nth_group(const struct policy *policy, size_t n)
-{
-	if (n < policy->groups.nr)
-		return policy->groups.items[n];
-	return NULL;
-}
-
-const char *group_name(const struct group *group)
-{
-	return group->name;
-}
-
-bool group_built_in(const struct group *group)
-{
-	return group->built_in;
-}
-
-bool group_is_internet(const struct group *group)
-{
-	return group->built_in && streq(group->name, POLICY_INTERNET);
-}
-
-size_t group_size(const struct group *group)
-{
-	return group->members.nr + group->exceptions.nr;
-}
-
-const struct operand *group_operand(const struct group *group, size_t n)
-{
-	if (n < group->members.nr)
-		return &group->members.items[n];
-	return &group->exceptions.items[n - group->members.nr];
-}
-
 /* Whether `wanted` is `name` plus a number. "web1" is more likely a vport than a typo for the group
  * "web", which would match too much. */
 static bool is_name_with_number(const char *wanted, const char *name)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Hashes the name of a rule to its id, and finds a rule by its id. */
+/* Finds the rules and the groups of a parsed policy. */
 #include <stdlib.h>
 
 #include "common/base/util.h"
@@ -48,4 +48,43 @@ struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
 	if (!found)
 		return NULL;
 	return *found;
+}
+
+const struct group *policy_group(const struct policy *policy, const char *name)
+{
+	return hash_table_find_name(&policy->groups_by_name, name);
+}
+
+const struct group *policy_nth_group(const struct policy *policy, size_t n)
+{
+	if (n < policy->groups.nr)
+		return policy->groups.items[n];
+	return NULL;
+}
+
+const char *group_name(const struct group *group)
+{
+	return group->name;
+}
+
+bool group_built_in(const struct group *group)
+{
+	return group->built_in;
+}
+
+bool group_is_internet(const struct group *group)
+{
+	return group->built_in && streq(group->name, POLICY_INTERNET);
+}
+
+size_t group_size(const struct group *group)
+{
+	return group->members.nr + group->exceptions.nr;
+}
+
+const struct operand *group_operand(const struct group *group, size_t n)
+{
+	if (n < group->members.nr)
+		return &group->members.items[n];
+	return &group->exceptions.items[n - group->members.nr];
 }
