@@ -186,14 +186,20 @@ many() {
     quietly group add guests --file "$TMP/list" && pings_from 10.77.0.204
 }
 it "10,001 addresses of a file, without a rule set being made" many
+many_prefixes() {
+    for i in $(seq 0 4999); do printf 'fd66:%x::/32\n' "$i"; done >"$TMP/prefixes"
+    quietly group add guests --file "$TMP/prefixes" &&
+        quietly group del guests --file "$TMP/prefixes"
+}
+it "...and 5,000 prefixes" many_prefixes
+# The members of one address space are compiled into the tables.
 too_many() {
     local before
     before=$(status changes_no_space)
-    for i in $(seq 0 4999); do printf 'fd66:%x::/32\n' "$i"; done >"$TMP/prefixes"
-    group add guests --file "$TMP/prefixes" && pings_from 10.77.0.204 || return 1
+    group add guests --network default --file "$TMP/prefixes" && pings_from 10.77.0.204 || return 1
     (($(status changes_no_space) == before + 1)) ||
         because "changes_no_space is $(status changes_no_space), not $((before + 1))" || return 1
-    quietly group del guests --file "$TMP/prefixes"
+    quietly group del guests --network default --file "$TMP/prefixes"
 }
 it "a change that does not fit the tables gets new ones, and is counted" too_many
 more() {
