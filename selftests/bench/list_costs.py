@@ -53,10 +53,15 @@ def daemons_mb(host):
     return kilobytes / 1024
 
 
-def seconds(work):
-    begin = time.monotonic()
+def seconds(work, host=None):
+    """The wall time, and the processor time of the work's commands and of the host's daemons."""
+    def used():
+        pids = [host.daemons[name].pid for name in DAEMONS] if host else []
+        return sum(os.times()[2:4]) + sum(map(fleet.work_ms, pids)) / 1000
+
+    before, begin = used(), time.monotonic()
     work()
-    return time.monotonic() - begin
+    return time.monotonic() - begin, used() - before
 
 
 def applies(host, port):
@@ -82,7 +87,7 @@ def change_costs(host, first_port):
 
 
 def nft_costs(host, entries):
-    """The MB of sets with the entries, and the seconds to load them."""
+    """The MB of sets with the entries, and the times to load them."""
     flags = "flags interval; auto-merge; " if any("/" in entry for entry in entries) else ""
     sets = ""
     for version in (4, 6):
@@ -103,17 +108,21 @@ def list_rows(number, title, entries, memory_limit, load_limit):
     applies(first, 22)
     without = change_costs(first, 100)
     kernel, daemons = kernel_mb(), daemons_mb(second)
-    took = seconds(lambda: first.ctl("group", "add", "listed", "--file", path))
+    took = seconds(lambda: first.ctl("group", "add", "listed", "--file", path), first)
     beside = change_costs(first, 200)
-    memory = (kernel_mb() - kernel) / 2 + daemons_mb(second) - daemons
+    kernel, daemons = (kernel_mb() - kernel) / 2, daemons_mb(second) - daemons
     nft_memory, nft_took = nft_costs(first, entries)
     place.clear_away()
     return [{"name": f"{title}, {name}", "figure": figure, "unit": unit, "limit": limit}
             for name, figure, unit, limit in (
-                ("memory", memory, "MB", None),
-                ("memory / nft", 100 * memory / nft_memory, "%", memory_limit),
-                ("load", 1000 * took, "ms", None),
-                ("load / nft", 100 * took / nft_took, "%", load_limit),
+                ("kernel", kernel, "MB", None),
+                ("daemons", daemons, "MB", None),
+                ("nft's sets", nft_memory, "MB", None),
+                ("memory / nft", 100 * (kernel + daemons) / nft_memory, "%", memory_limit),
+                ("load", 1000 * took[0], "ms", None),
+                ("load / nft", 100 * took[0] / nft_took[0], "%", load_limit),
+                ("load, processor time", 1000 * took[1], "ms", None),
+                ("the same / nft", 100 * took[1] / nft_took[1], "%", None),
                 ("apply / without", 100 * beside[0] / without[0], "%", 200),
                 ("quarantine / without", 100 * beside[1] / without[1], "%", 200))]
 
