@@ -46,6 +46,7 @@ RECORD_DEFINE(earlier_vport, EARLIER_VPORT_FIELDS);
 	F(boolean, has_service, VIEWER, "systemd runs the follower")                            \
 	F(string_map, settings, VIEWER, "the follower's settings")                              \
 	F(string_list, firewall_units, VIEWER, "the units of the platform's firewall that ran") \
+	F(string_list, stopped_units, VIEWER, "those that were only enabled for the next boot") \
 	F(boolean, firewall_was_idle, VIEWER, "it ran, but had no rules in the kernel")         \
 	F(string_list, cleared, VIEWER, "the settings of br_netfilter that were turned off")    \
 	F(boolean, without_bridges, VIEWER, "guests get no firewall bridges")                   \
@@ -249,16 +250,29 @@ static int check_dfw_filters(struct follow *follow)
 	return r;
 }
 
-/* Adds the units that run now to those that --undo starts. */
+static bool unit_is_enabled(const char *unit)
+{
+	const int r = systemctl("is-enabled", "--quiet", unit);
+
+	failure_forget();
+	return r == 0;
+}
+
+/* Adds the units that run now to those that --undo starts. It only unmasks the others. */
 static void note_platform_firewall(struct setup *setup)
 {
 	const struct string_list *units =
 		strings_split(&setup->arena, setup->follow->reader->firewall->units);
 	struct saved_setup *saved = &setup->saved;
 
-	list_for_each (unit, units)
-		if (!string_list_has(&saved->firewall_units, *unit) && unit_is_active(*unit))
+	list_for_each (unit, units) {
+		if (string_list_has(&saved->firewall_units, *unit))
+			continue;
+		if (unit_is_active(*unit))
 			strings_add(&setup->arena, &saved->firewall_units, *unit);
+		else if (unit_is_enabled(*unit))
+			string_list_add(&setup->arena, &saved->stopped_units, *unit);
+	}
 	if (!setup->exists && saved->firewall_units.nr > 0)
 		saved->firewall_was_idle = check_platform_filters(setup->follow) == -ENODATA;
 	failure_forget();
@@ -267,16 +281,19 @@ static void note_platform_firewall(struct setup *setup)
 static int retire_platform_firewall(struct setup *setup)
 {
 	struct follow *follow = setup->follow;
+	struct string_list units = {};
 	int r;
 
-	if (setup->saved.firewall_units.nr == 0)
+	strings_extend(&setup->arena, &units, &setup->saved.firewall_units);
+	strings_extend(&setup->arena, &units, &setup->saved.stopped_units);
+	if (units.nr == 0)
 		return 0;
 	if (!setup->saved.has_service || !follow->reader->firewall->is_replaced(follow)) {
 		puts("With these settings, the platform's own firewall stays as it is.");
 		return 0;
 	}
 	r = await_proof(follow, check_dfw_filters);
-	list_for_each (unit, &setup->saved.firewall_units) {
+	list_for_each (unit, &units) {
 		/* A masked unit has lost its ExecStop and KillMode. systemd would kill the commands
 		 * that remove its rules, so stop it first. */
 		if (r == 0)
@@ -368,6 +385,9 @@ static int restore_platform_firewall(struct setup *setup)
 	const char *main_unit = main_firewall_unit(setup);
 	int r = restore_wiring(setup);
 
+	list_for_each (unit, &saved->stopped_units)
+		if (r == 0)
+			r = systemctl("unmask", "--quiet", *unit);
 	if (r < 0)
 		return r;
 	/* The operator has masked it for a follower that began without a setup. */

@@ -67,6 +67,7 @@ struct proxmox_reader {
 	struct line *line;
 	const char *options[RULE_OPTIONS];
 	const char *unknown; /* the invalid part for which the rule is ignored, or NULL */
+	bool is_foreign;     /* that is an option or a macro which dfw does not know */
 	bool only_v6;	     /* the rule's macro is only for IPv6 */
 	struct import_rule *rule;
 };
@@ -382,6 +383,14 @@ static bool enter_set(struct proxmox_reader *reader, struct file *file, const ch
 	return found;
 }
 
+static void enter_networks(struct firewall *firewall, struct import_group *group, const char *text)
+{
+	char *rest = arena_strdup(&firewall->arena, text), *network;
+
+	while ((network = strsep(&rest, " ")))
+		firewall_group_enter(firewall, group, network, false);
+}
+
 static struct import_group *find_set(struct proxmox_reader *reader, const char *name)
 {
 	for (size_t n = 0; n < 3; n++) {
@@ -403,7 +412,7 @@ static struct import_group *find_set(struct proxmox_reader *reader, const char *
 		group = firewall_group_add(reader->firewall, key, *file->machine ? key : key + 1);
 		enter_set(reader, file, local_name(name), group);
 		if (manages)
-			firewall_group_enter(reader->firewall, group, reader->given.network, false);
+			enter_networks(reader->firewall, group, reader->given.network);
 		group->changes = !group->entries.nr;
 		return group;
 	}
@@ -414,6 +423,14 @@ static void ignore_rule(struct proxmox_reader *reader, const char *reason, const
 {
 	diagnose(reader->firewall, RANK_NOTE, reader->line->place,
 		 "has no effect: Proxmox VE ignores it, since %s%s", reason, word);
+	rule_never(reader->rule);
+}
+
+/* A later release of Proxmox VE may well know the word. */
+static void leave_out_rule(struct proxmox_reader *reader, const char *word)
+{
+	diagnose(reader->firewall, RANK_NOTE, reader->line->place,
+		 "has no effect: %s is unknown to dfw", word);
 	rule_never(reader->rule);
 }
 
@@ -613,7 +630,9 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 		rule->verdict = (enum verdict)word_value(actions, action);
 	else
 		ignore_rule(reader, "there is no action ", action);
-	if (reader->unknown)
+	if (reader->unknown && reader->is_foreign)
+		leave_out_rule(reader, reader->unknown);
+	else if (reader->unknown)
 		ignore_rule(reader, "it has ", reader->unknown);
 	if (options[ICMP_TYPE] &&
 	    (options[PORTS] || !word_listed("icmp icmpv6 ipv6-icmp", options[PROTOCOL])))
@@ -672,8 +691,9 @@ static void add_macro(struct proxmox_reader *reader, bool out, char *action)
 		reader->unknown = "a macro without its parenthesis";
 	action[bytes] = '\0';
 	if (!items || contradicts_macro(reader, items)) {
-		reader->unknown = import_text(reader->firewall, "%s macro %s",
-					      items ? "options against the" : "the unknown", name);
+		reader->unknown = import_text(reader->firewall, "%sthe macro %s",
+					      items ? "options against " : "", name);
+		reader->is_foreign = !items;
 		add_proxmox_rule(reader, out, action, NULL);
 		return;
 	}
@@ -697,26 +717,42 @@ static char *next_proxmox_word(char **rest)
 	return strsep(rest, " \t");
 }
 
+/* Returns RULE_OPTIONS if the backend has no such option. */
+static size_t find_rule_option(const char *word, bool nftables)
+{
+	static const char *const of_iptables[RULE_OPTIONS] = {
+		"-i",
+		"-p -proto --proto",
+		"-dport --dport",
+		"-sport --sport",
+		"-source --source",
+		"-dest --dest",
+		"-log --log",
+		"-icmp-type --icmp-type",
+	};
+	static const char *const of_nftables[RULE_OPTIONS] = {PROXMOX_IFACE_OPTIONS, "--p"};
+	size_t i = 0;
+
+	while (i < RULE_OPTIONS && !word_listed(of_iptables[i], word) &&
+	       !(nftables && of_nftables[i] && word_listed(of_nftables[i], word)))
+		i++;
+	return i;
+}
+
 static void read_rule_options(struct proxmox_reader *reader, char *rest)
 {
-	static const char *const names[RULE_OPTIONS] = {"-i",
-							"-p -proto --proto",
-							"-dport --dport",
-							"-sport --sport",
-							"-source --source",
-							"-dest --dest",
-							"-log --log",
-							"-icmp-type --icmp-type"};
 	const char *word;
 
 	memset(reader->options, 0, sizeof(reader->options));
 	reader->unknown = NULL;
+	reader->is_foreign = false;
 	reader->only_v6 = false;
 	while ((word = next_proxmox_word(&rest))) {
-		size_t i = 0;
+		const size_t i = find_rule_option(word, reader->given.nftables);
 
-		while (i < RULE_OPTIONS && !word_listed(names[i], word))
-			i++;
+		if (!reader->unknown && *word == '-' &&
+		    find_rule_option(word, true) == RULE_OPTIONS)
+			reader->is_foreign = true;
 		/* The iptables backend allows only a single space before the value. */
 		if (i == RULE_OPTIONS || !rest ||
 		    (isblank((unsigned char)*rest) && !reader->given.nftables) ||

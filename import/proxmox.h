@@ -7,6 +7,9 @@
 
 #include "import/firewall.h"
 
+/* The ways to name a rule's device. Only nftables takes all of them. */
+#define PROXMOX_IFACE_OPTIONS "-i --i -iface --iface"
+
 #define PROXMOX_NICS	  32
 #define PROXMOX_INSPECTOR "ips"	    /* the default inspector for `ips: 1` */
 #define PROXMOX_POLICY	  "_policy" /* prefix of the rule names for policy_in and policy_out */

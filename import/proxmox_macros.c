@@ -58,6 +58,7 @@ static const struct {
 	{"NTP", "udp 123"},
 	{"OpenVPN", "udp 1194"},
 	{"OSPF", "89"},
+	{"PBS", "tcp 8007"},
 	{"PCA", "udp 5632;tcp 5631"},
 	{"Ping", "icmp 8;icmpv6 128"},
 	{"PMG", "tcp 8006"},

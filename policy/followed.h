@@ -31,6 +31,11 @@
 /* The addresses that the platform would give to the guest if it asked, joined by '+'. The vport
  * learns them once the guest uses them, whatever its profile. Until then they belong to nobody. */
 #define FOLLOW_OFFER_TAG "dfw-offer"
+/* The platform's own cluster, if its guests' ids are unique only there. */
+#define FOLLOW_CLUSTER_TAG "dfw-cluster"
+/* While the platform migrates the guest: "out" at its source, and "in" at a target that has not
+ * known it before. */
+#define FOLLOW_MIGRATION_TAG "dfw-migration"
 /* Vports of one host with the same value of this tag are siblings. */
 #define SIBLINGS_TAG "dfw-siblings"
 

@@ -60,6 +60,8 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                     \
 	F(u64, ifindex, VIEWER, "binds the vport to this device, see bound_vports.c",             \
 	  .omit_empty = true)                                                                     \
+	F(boolean, migrates, VIEWER, "it is defined here, and either leaves or arrives",          \
+	  .omit_empty = true)                                                                     \
 	F(boolean, never_adopts, VIEWER, "not even when it arrives", .omit_empty = true)          \
 	F(boolean, in_launcher, VIEWER, "a VM's, in a pod: see launchers.c", .omit_empty = true)  \
 	F(optional_string, standby_for, VIEWER, "the id of the VM's NIC that may get its device", \
@@ -214,6 +216,9 @@ const char *follow_setting(const struct follow *follow, const char *key, const c
 void follow_wake_on(struct follow *follow, int fd);
 /* Asks for the next call of `read` within so many milliseconds. */
 void follow_wake_in(struct follow *follow, long ms);
+
+/* Names the platform's own cluster, in which the guests' ids are unique. NULL: it is unknown. */
+void follow_set_cluster(struct follow *follow, const char *name);
 
 /* Limits how many NICs of this host get rules, for a platform with per-NIC rules. The reader's
  * tiers must exclude quarantined vports. */

@@ -130,7 +130,15 @@ struct vport_outcomes {
 	DICT_OF(const struct vport_outcome);
 };
 
+/* The platform's own cluster. See clusters.c. */
+struct platform_cluster {
+	char name[48];		/* "" if it is unknown */
+	bool is_in_ids;		/* the ids of its VMs have that name */
+	uint64_t next_check_ns; /* when to look for other clusters again */
+};
+
 struct vports_state {
+	struct platform_cluster cluster;
 	bool stale;
 	size_t nr; /* number of this follower's vports on this host */
 	uint64_t last_serial;

@@ -49,6 +49,8 @@ static struct vport_info *find_vport(const struct vport_task *task, const struct
 	const struct follow *follow = task->pass->follow;
 	struct vport_info *vport = dict_get(&index->by_id, wanted->id);
 
+	if (!vport)
+		vport = clusters_find_vport(task, index);
 	if (vport)
 		return vport;
 	vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
@@ -79,11 +81,18 @@ static struct vport_info *find_predecessor(const struct vport_task *task)
 
 static const struct vport_info *same_id_elsewhere(const struct vport_task *task)
 {
-	return dict_get(&vports_elsewhere(task->pass)->by_id, task->nic->wanted.id);
+	const struct vport_index *elsewhere = vports_elsewhere(task->pass);
+	const struct vport_info *vport = dict_get(&elsewhere->by_id, task->nic->wanted.id);
+
+	if (vport)
+		return vport;
+	return clusters_find_vport(task, elsewhere);
 }
 
 static bool belongs_to_operator(const struct vport_pass *pass, const struct vport_info *vport)
 {
+	if (existing_tag(vport, FOLLOW_CLUSTER_TAG) && pass->here->cluster[0])
+		return false;
 	return !existing_id(pass->here, vport) && !pass->follow->takes_ownership;
 }
 
@@ -470,6 +479,20 @@ static bool has_left(const struct vport_task *task)
 	       !if_nametoindex(wanted->settings.dev);
 }
 
+/* A stopped guest that migrates here from another cluster has another id here. Its record and its
+ * quarantine come along only with its vport. */
+static int fetch_stopped_vport(struct vport_task *task)
+{
+	const struct vport_info *remote = NULL;
+
+	if (task->nic->wanted.migrates)
+		remote = clusters_find_vport(task, vports_elsewhere(task->pass));
+	task->pass->follow->vports.awaits_other_host |= task->nic->wanted.migrates;
+	if (!remote || remote->status.attached)
+		return VPORT_NOT_NEEDED;
+	return fetch_vport(task, remote);
+}
+
 static int provide_vport(struct vport_task *task)
 {
 	struct follow *follow = task->pass->follow;
@@ -479,7 +502,7 @@ static int provide_vport(struct vport_task *task)
 	bool migrates_live;
 
 	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
-		return VPORT_NOT_NEEDED;
+		return fetch_stopped_vport(task);
 	if (has_left(task))
 		return VPORT_NOT_NEEDED;
 	/* Filter the host's own traffic only once its rules are active, to avoid a lockout. */
@@ -614,6 +637,12 @@ static int update_held_vport(struct vport_task *task)
 	follow->vports.awaits_guest |= nic_arrives(task);
 	if (task->nic->wanted.in_launcher)
 		return update_held_launcher(task);
+	/* The guest needs this cluster's rules before it resumes. */
+	if (existing_is_foreign(task->pass->here, task->vport)) {
+		task->base.target.name = task->vport->name;
+		task->pass->must_repeat = true;
+		return check_and_write(task, task->vport);
+	}
 	if (!has_arrived)
 		return 0;
 	if (is_of_deleted_guest(task))
@@ -703,8 +732,16 @@ int nic_reconcile(struct vport_pass *pass, const struct nic *nic)
 		if (r != 0)
 			return r;
 	}
+	if (task.runs)
+		clusters_free_device(&task);
 	if (!task.vport)
 		task.vport = find_predecessor(&task);
+	if (clusters_guest_arrives(&task)) {
+		struct nic *arriving = arena_copy(&arena, nic, sizeof(*nic));
+
+		arriving->wanted.place = GUEST_ELSEWHERE;
+		task.nic = arriving;
+	}
 	if (!task.vport)
 		return provide_vport(&task);
 	return update_vport(&task);

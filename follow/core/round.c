@@ -36,6 +36,7 @@
 	F(optional_string, why, VIEWER, "the reason of the lag")                            \
 	F(boolean, away, VIEWER, "the platform cannot be read")                             \
 	F(optional_string, rules, VIEWER, "a hash of the part, if all hosts have the same") \
+	F(optional_string, cluster, VIEWER, "the platform's cluster", .omit_empty = true)   \
 	F(i64, rules_since, VIEWER, "Unix time since which it has that part")               \
 	F(u64, objects, VIEWER, "number of objects")                                        \
 	F(u64, vports, VIEWER, "number of vports on this host")                             \
@@ -131,6 +132,8 @@ void follow_report(struct follow *follow, const char *why, bool away, bool saves
 	if (follow->reader->same_on_all_hosts && follow->tiers.hash_since) {
 		report.rules = arena_printf(&arena, "%016" PRIx64, follow->tiers.hash);
 		report.rules_since = follow->tiers.hash_since;
+		if (follow->vports.cluster.name[0])
+			report.cluster = follow->vports.cluster.name;
 	}
 	if (follow->tiers.quota)
 		report.quota = *follow->tiers.quota;

@@ -24,9 +24,20 @@ struct vport_settings existing_platform_settings(struct arena *arena,
 	return settings;
 }
 
+bool existing_is_foreign(const struct vport_index *index, const struct vport_info *vport)
+{
+	const char *cluster = existing_tag(vport, FOLLOW_CLUSTER_TAG);
+
+	if (!cluster || !index->cluster[0] || streq(cluster, index->cluster))
+		return false;
+	/* Any other vport of this host has only the former name of its own cluster. */
+	return index->is_remote || vport->status.held || existing_tag(vport, FOLLOW_MIGRATION_TAG);
+}
+
 const char *existing_id(const struct vport_index *index, const struct vport_info *vport)
 {
-	if (!streq(existing_tag(vport, FOLLOW_TAG), index->follower))
+	if (!streq(existing_tag(vport, FOLLOW_TAG), index->follower) ||
+	    existing_is_foreign(index, vport))
 		return NULL;
 	return existing_tag(vport, FOLLOW_ID_TAG);
 }
@@ -55,6 +66,7 @@ struct vport_index *vport_index_new(const struct follow *follow)
 	struct vport_index *index = must_have(calloc(1, sizeof(*index)));
 
 	index->follower = follow->reader->name;
+	index->cluster = follow->vports.cluster.name;
 	return index;
 }
 
@@ -133,6 +145,7 @@ const struct vport_index *vports_elsewhere(struct vport_pass *pass)
 {
 	if (!pass->elsewhere) {
 		pass->elsewhere = vport_index_new(pass->follow);
+		pass->elsewhere->is_remote = true;
 		if (pass->follow->host)
 			read_remote(pass->follow, pass->elsewhere);
 	}

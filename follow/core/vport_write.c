@@ -69,6 +69,9 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 	vm_id_of_nic(task->pass->follow->reader->name, task->nic->wanted.id, launcher_vm(task),
 		     spec->vm_id);
 	out->vm_id = arena_strdup(task->arena, spec->vm_id);
+	remove_tag(out->tags, FOLLOW_CLUSTER_TAG);
+	remove_tag(out->tags, FOLLOW_MIGRATION_TAG);
+	clusters_mark(task, out);
 	out->vm = task->nic->wanted.settings.vm;
 	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev))
 		out->dev = "";

@@ -311,6 +311,7 @@ static int reconcile_from_list(struct vport_pass *pass)
 	follow->vports.omits_labels = false;
 	if (stops_report(pass) < 0)
 		failure_forget();
+	clusters_choose_ids(pass);
 	arrivals_update(pass);
 	guest_addresses_assign(pass);
 	/* Deletions come first, since other vports may need the addresses. */

@@ -23,6 +23,8 @@ struct vport_dict {
 struct vport_index {
 	struct arena arena;
 	const char *follower; /* the follower's name */
+	const char *cluster;  /* the name of its platform's cluster, or "" */
+	bool is_remote;
 	struct vport_dict by_name;
 	struct vport_dict by_mac;
 	/* The remaining indexes cover only the vports that this follower manages. */
@@ -114,6 +116,24 @@ int existing_change(struct vport_pass *pass, const struct vport_edit_arguments *
 int existing_detach(struct vport_pass *pass, const struct vport_info *vport);
 /* Copies the part of an id that names the guest, and returns `guest`. */
 const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES]);
+
+/* Whether the vport is that of a guest in another cluster of the platform. */
+bool existing_is_foreign(const struct vport_index *index, const struct vport_info *vport);
+
+/* ---- clusters.c ------------------------------------------------------------------------------ */
+
+/* Decides whether the ids of this host's VMs name their cluster. */
+void clusters_choose_ids(struct vport_pass *pass);
+/* Gives the settings the tags for the cluster and for a migration, and the VM's id if that differs
+ * from the usual one. */
+void clusters_mark(const struct vport_task *task, struct vport_update *settings);
+/* Returns the vport of another cluster that migrates here for this NIC, or NULL. */
+struct vport_info *clusters_find_vport(const struct vport_task *task,
+				       const struct vport_index *index);
+/* Whether a guest that is defined here is only arriving. task->vport must be set. */
+bool clusters_guest_arrives(const struct vport_task *task);
+/* Deletes the vport of a guest that has left for another cluster, if it has this NIC's device. */
+void clusters_free_device(const struct vport_task *task);
 
 static inline const char *first_mac(const struct vport_update *settings)
 {

@@ -445,8 +445,10 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		vport.fault = "the IPAM has no address for it";
 		vport.settings.macs = strings_new(arena);
 	}
-	if (streq(guest->node, cluster->node))
+	if (streq(guest->node, cluster->node)) {
 		vport.place = GUEST_DEFINED_HERE;
+		vport.migrates = streq(setting(reader, "lock"), "migrate");
+	}
 	if (!cluster->rules && !cluster->only_ipam && streq(cluster->profile, DEFAULT_PROFILE))
 		warn_of_dynamic_addresses(reader, nic, net, vport.settings.ips);
 	unfiltered = cluster->rules && add_nic_rules(reader, &vport, nic, net);
@@ -467,7 +469,7 @@ static const char *nic_of_line(char *line)
 	if (*line == '|')
 		return NULL;
 	while ((word = strsep(&line, " \t\r"))) {
-		if (*word && streq(previous, "-i"))
+		if (*word && word_listed(PROXMOX_IFACE_OPTIONS, previous))
 			return word;
 		if (*word)
 			previous = word;

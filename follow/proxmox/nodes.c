@@ -111,11 +111,17 @@ int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses)
 	return 0;
 }
 
+/* Whether the device is in a VRF, the only master that leaves it its own packets. */
+static bool is_in_vrf(const struct link_event *link)
+{
+	return link->master && link->on == LINK_ALONE;
+}
+
 static void hash_port(const struct link_event *link, void *data)
 {
 	uint64_t *hash = data;
 
-	if (link->host && link->on != LINK_ALONE)
+	if ((link->host && link->on != LINK_ALONE) || is_in_vrf(link))
 		*hash = hash_bytes(*hash, link->name, strlen(link->name));
 }
 
@@ -133,6 +139,7 @@ struct pve_members pve_read_members(struct arena *arena, const char *text)
 	const json_t *quorate = json_object_get(json_object_get(json, "cluster"), "quorate");
 	struct pve_members members = {
 		.own_name = json_text(json, "nodename"),
+		.cluster_name = json_text(json_object_get(json, "cluster"), "name"),
 		.lacks_quorum = quorate && !json_integer_value(quorate) && !json_is_true(quorate),
 	};
 	const char *name;
@@ -247,6 +254,25 @@ const char *pve_node_network(struct firewall *scratch, const struct pve_cluster 
 		bits = MAX(bits, own->route_bits);
 	return import_text(scratch, "%s/%u", string_or(member_address(cluster, node), own->address),
 			   bits);
+}
+
+const char *pve_management(struct firewall *scratch, const struct pve_cluster *cluster,
+			   const char *node, bool nftables)
+{
+	const struct string_list named = addresses_in_hosts(&scratch->arena, cluster->node);
+	const char *first = address_of(&scratch->arena, cluster, cluster->node);
+	const char *networks = pve_node_network(scratch, cluster, node);
+
+	if (!nftables || proxmox_alias(scratch, cluster->rules, "local_network"))
+		return networks;
+	list_for_each (address, &named) {
+		const struct pve_address *own = find_own_address(cluster, *address);
+
+		if (own && !streq(*address, first))
+			networks =
+				import_text(scratch, "%s %s/%u", networks, own->address, own->bits);
+	}
+	return networks;
 }
 
 /* ---- The rules that Proxmox VE implies ------------------------------------------------------- */
@@ -379,11 +405,12 @@ struct node_reader {
 
 static void add_named_devices(struct string_set *devices, const char *text)
 {
-	char name[IF_NAMESIZE];
+	char option[8], name[IF_NAMESIZE];
 
-	for (const char *at = text; (at = strstr(at, "-i ")); at++)
+	for (const char *at = text; (at = strchr(at, '-')); at++)
 		if (at > text && isblank((unsigned char)at[-1]) &&
-		    sscanf(at, "-i %15[a-zA-Z0-9_.-]", name) == 1)
+		    sscanf(at, "%7s %15[a-zA-Z0-9_.-]", option, name) == 2 &&
+		    word_listed(PROXMOX_IFACE_OPTIONS, option))
 			string_set_add(devices, name);
 }
 
@@ -439,6 +466,27 @@ static void add_vport(const struct node_reader *reader, const char *dev, const c
 	};
 }
 
+struct vrf_search {
+	const struct node_reader *reader;
+	struct string_set *with_vport;
+};
+
+/* Linux shows its input hook the VRF's device in place of the one that has received a packet. So a
+ * device in a VRF gets the rules that name the VRF, and not those that name the device. */
+static void add_vport_in_vrf(const struct link_event *link, void *data)
+{
+	const struct vrf_search *search = data;
+	struct link_event vrf;
+
+	if (!is_in_vrf(link) || links_get(link->master, &vrf) < 0)
+		return;
+	string_set_add(search->with_vport, link->name);
+	string_set_add(search->with_vport, vrf.name);
+	if (dict_has(&search->reader->devices, vrf.name))
+		add_vport(search->reader, arena_strdup(search->reader->arena, link->name),
+			  vrf.name);
+}
+
 /* Adds the node's vports. A device that the rules name, perhaps by an altname, gets its vport
  * before it exists, so that its rules hold from its first packet on. Bridge ports are skipped,
  * since the node's own stack receives no packets on them. */
@@ -446,6 +494,7 @@ static void add_vports(const struct node_reader *reader, const struct pve_cluste
 {
 	_cleanup_dict_ struct string_set with_vport = {};
 
+	links_list(add_vport_in_vrf, &(struct vrf_search){reader, &with_vport});
 	dict_for_each_key (named, &reader->devices) {
 		const unsigned int ifindex = if_nametoindex(named);
 		const char *dev = named;
@@ -502,7 +551,8 @@ struct follow_object *pve_node_object(struct arena *arena, const struct pve_clus
 			  .sdn = cluster->sdn->sets,
 			  .own = rules,
 			  .id = "host",
-			  .network = pve_node_network(scratch, cluster, node),
+			  .network = pve_management(scratch, cluster, node,
+						    proxmox_uses_nftables(scratch, rules)),
 			  .helpers = pve_helpers(scratch, rules),
 			  .nftables = proxmox_uses_nftables(scratch, rules),
 			  .max_rules = PVE_MAX_RULES},

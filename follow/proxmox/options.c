@@ -137,11 +137,11 @@ static void print_local_network(struct firewall *scratch, const struct pve_clust
 	struct dfw_addr first;
 	uint32_t bits;
 
-	if (proxmox_alias(scratch, cluster->rules, "local_network") ||
+	if (nftables || proxmox_alias(scratch, cluster->rules, "local_network") ||
 	    streq(network, PVE_NO_NETWORK) || prefix_parse(network, &first, &bits) == -EINVAL)
 		return;
 	prefix_format(&first, bits, ours);
-	if (!nftables && addr_is_v4(&first))
+	if (addr_is_v4(&first))
 		theirs = network_by_routes(scratch, own);
 	if (!streq(ours, theirs))
 		printf("  local_network: dfw admits management from %s, and Proxmox VE from %s; "

@@ -56,7 +56,8 @@ struct pve_sdn {
 
 /* The file .members, in which pmxcfs describes the cluster. */
 struct pve_members {
-	const char *own_name; /* this node's name, or NULL if the file lacks it */
+	const char *own_name;	  /* this node's name, or NULL if the file lacks it */
+	const char *cluster_name; /* NULL for a node that is in none */
 	bool lacks_quorum;
 	struct string_map addresses; /* each node's IP address, by node name */
 };
@@ -104,9 +105,9 @@ struct pve_guest {
 
 /* Parses the SDN configuration. `running` is the text of sdn/.running-config. If it is empty,
  * `pending` is used: the texts of vnets.cfg and subnets.cfg. `ipam` is pve-ipam-state.json.
- * `separate` is the setting separate-zones, or NULL. */
+ * `separate` is the setting separate-zones, or NULL. `own` has the node's addresses. */
 struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
-			const char *ipam, const char *separate);
+			const char *ipam, const char *separate, const struct pve_address_list *own);
 /* Keeps each zone separate for which a group has members of its own, since they would no longer
  * apply. `groups` has such a group for each address space. */
 void pve_sdn_keep_scopes(struct arena *arena, struct pve_sdn *sdn, const struct string_map *groups);
@@ -135,13 +136,17 @@ struct follow_object *pve_tag_access_object(struct arena *arena,
 
 /* Lists this host's addresses. Returns 0 or fail(). */
 int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses);
-/* Returns a number that changes when a device of the node joins or leaves a bridge or a bond. */
+/* Returns a number that changes when a device of the node joins or leaves its master. */
 uint64_t pve_hash_ports(void);
 struct pve_members pve_read_members(struct arena *arena, const char *text);
 /* Returns the network of a node's address, which Proxmox VE trusts for management, or else
  * PVE_NO_NETWORK. */
 const char *pve_node_network(struct firewall *scratch, const struct pve_cluster *cluster,
 			     const char *node);
+/* Returns the networks that the set `management` has by itself, separated by spaces. With
+ * `nftables`, these are the subnets of all addresses of the node's name. */
+const char *pve_management(struct firewall *scratch, const struct pve_cluster *cluster,
+			   const char *node, bool nftables);
 /* Returns the first name of a link in corosync.conf whose address is unknown, or NULL. */
 const char *pve_unknown_link(struct arena *arena, const struct pve_cluster *cluster);
 /* Returns the object with a node's own firewall. `rules` is the text of its host.fw. */
@@ -195,13 +200,13 @@ bool pve_is_gateway(const struct pve_cluster *cluster, const char *vnet);
 struct follow_object *pve_vnet_object(struct arena *arena, const struct pve_cluster *cluster,
 				      const char *vnet, const char *rules);
 /* Returns the object for the packets that a node routes. `rules` is its host.fw, and `network` its
- * pve_node_network(). */
+ * pve_management(). */
 struct follow_object *pve_router_object(struct arena *arena, const struct pve_cluster *cluster,
 					const char *node, const char *rules, const char *network);
-/* Returns the object that exempts traffic within a VNet from the rules for routed packets. Its name
- * must sort before those of the router objects. */
-struct follow_object *pve_link_object(struct arena *arena, const char *network,
-				      const struct string_list *subnets);
+/* Returns the object that exempts traffic within a VNet, and with the node, from the rules for
+ * routed packets. Its name must sort before those of the router objects. */
+struct follow_object *pve_link_object(struct arena *arena, const struct pve_cluster *cluster,
+				      const char *network, const struct string_list *subnets);
 /* Returns the object that defines the vport profiles, and a last tier that blocks vports which have
  * no rules. */
 struct follow_object *pve_common_object(struct arena *arena);

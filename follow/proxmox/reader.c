@@ -195,6 +195,23 @@ static const char *own_node_name(struct pass *pass)
 	return printable_text(&pass->scratch, name);
 }
 
+/* Returns NULL if the files do not tell. A node that is in no cluster is one of its own. */
+static const char *own_cluster_name(struct pass *pass)
+{
+	const char *line = strstr(pass->cluster.corosync, "cluster_name:");
+	const struct pve_members *members = &pass->cluster.members;
+	size_t nr_nodes = 0;
+	char name[64];
+
+	if (members->cluster_name)
+		return printable_text(&pass->scratch, members->cluster_name);
+	if (line && sscanf(line, "cluster_name: %63s", name) == 1)
+		return printable_text(&pass->scratch, name);
+	dict_for_each_key (path, &pass->pve->files.by_path)
+		nr_nodes += path[strlen(path) - 1] == '/';
+	return members->own_name && nr_nodes == 1 ? pass->cluster.node : NULL;
+}
+
 static bool some_node_has_nftables(struct pass *pass)
 {
 	dict_for_each (file, &pass->pve->files.by_path)
@@ -211,9 +228,10 @@ static const struct pve_sdn *read_sdn(struct pass *pass)
 	const char *subnets = shared_text(pass, "sdn/subnets.cfg");
 	const char *ipam = shared_text(pass, "sdn/pve-ipam-state.json");
 	struct pve *pve = pass->pve;
-	struct pve_sdn *sdn = pve_sdn(&pass->scratch.arena, running,
-				      import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam,
-				      follow_setting(pve->follow, "separate-zones", NULL));
+	struct pve_sdn *sdn =
+		pve_sdn(&pass->scratch.arena, running,
+			import_text(&pass->scratch, "%s\n%s", vnets, subnets), ipam,
+			follow_setting(pve->follow, "separate-zones", NULL), &pve->addresses);
 
 	pve->has_zones = dict_size(&sdn->networks) > 0;
 	pve_sdn_keep_scopes(&pass->scratch.arena, sdn, &pve->scoped_groups);
@@ -316,6 +334,7 @@ static int begin_pass(struct pass *pass)
 	cluster->filters_node = streq(rules, "all");
 	cluster->only_ipam = streq(follow_setting(pve->follow, "addresses", "all"), "ipam");
 	cluster->corosync = text_of(pass, "corosync.conf");
+	follow_set_cluster(pve->follow, own_cluster_name(pass));
 	cluster->addresses = pve->addresses;
 	cluster->nftables = some_node_has_nftables(pass);
 	cluster->inspector = follow_setting(pve->follow, "inspector", PROXMOX_INSPECTOR);
@@ -360,9 +379,10 @@ static const struct node_facts *facts_of(struct pass *pass, const char *node)
 	if (pass->cluster.rules && !facts->network) {
 		const char *rules = text_of(pass, host_rules_file(pass, node));
 
-		facts->network = pve_node_network(&pass->scratch, &pass->cluster, node);
 		facts->helpers = pve_helpers(&pass->scratch, rules);
 		facts->nftables = proxmox_uses_nftables(&pass->scratch, rules);
+		facts->network =
+			pve_management(&pass->scratch, &pass->cluster, node, facts->nftables);
 	}
 	return facts;
 }
@@ -515,7 +535,7 @@ static void put_links(struct pass *pass)
 
 		if (subnets)
 			follow_put(pass->pve->follow, arena_printf(arena, "link %s", vnet),
-				   pve_link_object(arena, network, subnets));
+				   pve_link_object(arena, &pass->cluster, network, subnets));
 	}
 }
 

@@ -555,12 +555,14 @@ static void pass_unrouted(struct arena *arena, json_t *policy, const char *netwo
 				  "network", network));
 }
 
-struct follow_object *pve_link_object(struct arena *arena, const char *network,
-				      const struct string_list *subnets)
+struct follow_object *pve_link_object(struct arena *arena, const struct pve_cluster *cluster,
+				      const char *network, const struct string_list *subnets)
 {
 	struct follow_object *object = forward_object_new(arena, "proxmox-routed", ORDER_ROUTED);
 	_cleanup_json_ json_t *on_link = on_link_members(subnets);
 
+	define_node_addresses(arena, cluster, object);
+	json_array_append_new(on_link, json_pack("{s:s}", "group", NODE_ADDRESSES));
 	pass_unrouted(arena, object->policy, network, "in", "from", on_link);
 	pass_unrouted(arena, object->policy, network, "out", "to", on_link);
 	return object;

@@ -5,8 +5,9 @@
 #include "common/base/addr.h"
 #include "follow/proxmox/pve.h"
 
-/* The configuration of a VNet or a subnet. */
+/* The configuration of a zone, a VNet or a subnet. */
 struct section {
+	const char *type;
 	const char *zone; /* for a VNet: the zone that it belongs to */
 	const char *vnet; /* for a subnet: the VNet that it belongs to */
 	const char *gateway;
@@ -27,6 +28,7 @@ struct sdn_reader {
 	struct arena *arena;
 	struct firewall *scratch;
 	struct pve_sdn *sdn;
+	struct section_dict zones;
 	struct section_dict vnets;
 	struct section_dict subnets;
 	struct string_lists sets; /* the lines of each IP set, by its name */
@@ -69,6 +71,7 @@ static void read_running(struct arena *arena, const json_t *config, struct secti
 	json_object_foreach (json_object_get(config, "ids"), id, given) {
 		struct section *section = dict_ensure(sections, id, free);
 
+		section->type = json_text(given, "type");
 		section->zone = json_text(given, "zone");
 		section->vnet = json_text(given, "vnet");
 		section->gateway = json_text(given, "gateway");
@@ -182,6 +185,43 @@ static void separate_overlapping_zones(struct sdn_reader *reader)
 			strings_joined(reader->arena, &zones, ", "));
 }
 
+/* Returns the node's address that a zone's subnet has, although it is on no VNet; or NULL. */
+static const struct pve_address *find_clash(const struct sdn_reader *reader,
+					    const struct zone_subnet *subnet,
+					    const struct pve_address_list *addresses)
+{
+	const struct section *zone = dict_get(&reader->zones, subnet->zone);
+	struct dfw_addr address;
+
+	/* Such a zone may well be the VLAN that the node is in. */
+	if (zone && word_listed("vlan qinq", zone->type))
+		return NULL;
+	list_for_each (own, addresses)
+		if (!dict_has(&reader->vnets, own->dev) &&
+		    addr_parse(own->address, &address) == 0 &&
+		    prefix_has(&subnet->address, subnet->bits, &address))
+			return own;
+	return NULL;
+}
+
+/* A zone with the addresses of one of the node's own networks is isolated, or in a VRF of its own.
+ * It may hold copies of the guests in that network. */
+static void separate_copies(struct sdn_reader *reader, const struct pve_address_list *addresses)
+{
+	list_for_each (subnet, &reader->zone_subnets) {
+		const struct pve_address *own = find_clash(reader, subnet, addresses);
+
+		if (own && string_set_add(&reader->sdn->separate, subnet->zone))
+			*list_push(reader->arena, &reader->sdn->warnings) = arena_printf(
+				reader->arena,
+				"a subnet of zone %s overlaps that of %s, so the zone is an "
+				"address "
+				"space of its own, and rules by tag end at its border: name it in "
+				"separate-zones=",
+				subnet->zone, own->dev);
+	}
+}
+
 static void separate_named_zones(struct sdn_reader *reader, const char *setting)
 {
 	char *rest = arena_strdup(reader->arena, setting), *zone;
@@ -269,7 +309,7 @@ static const char *print_sets(const struct sdn_reader *reader)
 }
 
 struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pending,
-			const char *ipam, const char *separate)
+			const char *ipam, const char *separate, const struct pve_address_list *own)
 {
 	struct pve_sdn *sdn = arena_new(arena, struct pve_sdn, 1);
 	struct sdn_reader reader = {.arena = arena, .scratch = pve_firewall_new(arena), .sdn = sdn};
@@ -282,6 +322,7 @@ struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pe
 	arena_on_free(arena, dict_clear, &sdn->gateways);
 	arena_on_free(arena, dict_clear, &sdn->addresses);
 	if (config) {
+		read_running(arena, json_object_get(config, "zones"), &reader.zones);
 		read_running(arena, json_object_get(config, "vnets"), &reader.vnets);
 		read_running(arena, json_object_get(config, "subnets"), &reader.subnets);
 	} else {
@@ -295,8 +336,11 @@ struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pe
 		separate_named_zones(&reader, separate);
 	else
 		separate_overlapping_zones(&reader);
+	if (config)
+		separate_copies(&reader, own);
 	read_ipam(&reader, ipam);
 	sdn->sets = print_sets(&reader);
+	dict_clear(&reader.zones);
 	dict_clear(&reader.vnets);
 	dict_clear(&reader.subnets);
 	dict_clear(&reader.sets);

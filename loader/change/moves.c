@@ -527,6 +527,29 @@ static int expect_vm(struct vport_editor *editor, struct vport *vport, bool made
 	return 0;
 }
 
+static bool share_platform_cluster(const struct policy_vport *a, const struct policy_vport *b)
+{
+	const char *left = tags_get(a->tags, a->nr_tags, FOLLOW_CLUSTER_TAG);
+	const char *right = tags_get(b->tags, b->nr_tags, FOLLOW_CLUSTER_TAG);
+
+	return !left || !right || streq(left, right);
+}
+
+/* A guest from another cluster of the platform may have the number of one on this host. */
+static bool has_device_of_namesake(const struct vports *vports, const struct vport_spec *spec)
+{
+	const struct policy_vport arriving = vport_of_spec(spec);
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct policy_vport other = vport_of_spec(vports->list[i]->spec);
+
+		if (streq(vports->list[i]->spec->dev, spec->dev) &&
+		    !share_platform_cluster(&arriving, &other))
+			return true;
+	}
+	return false;
+}
+
 /* Prepares the vport if this host has it. Otherwise sets *missing to the spec that it needs. */
 static int begin_arrival(struct vport_editor *editor, const struct vport_arrival *request,
 			 struct prepared_vport *result, struct vport_spec **missing)
@@ -552,7 +575,7 @@ static int begin_arrival(struct vport_editor *editor, const struct vport_arrival
 	take_pattern(editor->instance, spec,
 		     json_is_true(json_object_get(request->vport, "by_pattern")));
 	/* The tap's name on the other host means nothing here. */
-	if (!spec_names_device(spec))
+	if (!spec_names_device(spec) || has_device_of_namesake(editor->vports, spec))
 		spec->dev[0] = '\0';
 	device_find(editor->enforcer, spec);
 	/* Any member can prepare a migration, so refuse a device that carries this host's own
@@ -627,11 +650,13 @@ static const struct remote_vport *find_renamed(const struct vport_editor *editor
 {
 	const struct remote_vports *remote = &editor->realised->remote;
 	const char *id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG);
+	const struct policy_vport own = vport_of_spec(spec);
 
 	for (size_t i = 0; id && i < remote->nr; i++) {
 		const struct remote_vport *other = remote->list[i];
 
 		if (other->is_host || other->revoked ||
+		    !share_platform_cluster(&own, &other->vport) ||
 		    !streq(tags_get(other->vport.tags, other->vport.nr_tags, FOLLOW_ID_TAG), id))
 			continue;
 		/* This host must not publish a reserved name that a host without the operator role

@@ -390,6 +390,20 @@ static void hand_over(const struct vport_editor *editor, struct arena *arena,
 	vm_record_hand_over(arena, record, request);
 }
 
+/* Whether the guest has come from another cluster of its platform, or its own cluster's name has
+ * entered its id. */
+static bool changes_cluster(const struct vport_spec *spec, const json_t *request)
+{
+	const char *before = tags_get(spec->tags, spec->nr_tags, FOLLOW_CLUSTER_TAG);
+	const json_t *tags = json_object_get(request, "tags");
+	const char *cluster = json_text(tags, FOLLOW_CLUSTER_TAG);
+
+	if (cluster && before && !streq(cluster, before))
+		return true;
+	return cluster && streq(json_text(tags, FOLLOW_ID_TAG),
+				tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG));
+}
+
 /* Whether the request describes another NIC than the one which the vport has stood for. A vport
  * that gives up its MAC stays that of its guest. */
 static bool is_other_nic(const struct vport_spec *spec, const json_t *request,
@@ -398,6 +412,8 @@ static bool is_other_nic(const struct vport_spec *spec, const json_t *request,
 {
 	const char *id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG);
 
+	if (streq(mac, mac_before) && changes_cluster(spec, request))
+		return false;
 	if (!streq(json_text_or(request, "vm_id", spec->vm_id), spec->vm_id) ||
 	    !streq(json_text_or(json_object_get(request, "tags"), FOLLOW_ID_TAG, id), id))
 		return true;

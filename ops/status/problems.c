@@ -575,6 +575,7 @@ static void judge_parts(struct findings at, const struct shared_parts *parts)
 
 		list_for_each (other, parts)
 			if (streq(other->platform->name, own->name) &&
+			    streq(other->platform->report.cluster, own->report.cluster) &&
 			    other->platform->report.rules_since >=
 				    newest->platform->report.rules_since)
 				newest = other;

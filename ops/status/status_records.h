@@ -219,6 +219,8 @@ RECORD_DECLARE(platform_warning, PLATFORM_WARNING_FIELDS);
 	  .omit_empty = true)                                                                     \
 	F(optional_string, rules, VIEWER, "a hash of its part, if all hosts must have the same",  \
 	  .omit_empty = true)                                                                     \
+	F(optional_string, cluster, VIEWER,                                                       \
+	  "the platform's cluster, whose hosts have the same part", .omit_empty = true)           \
 	F(i64, rules_since, VIEWER, "Unix time since which it has that part", .omit_empty = true) \
 	F(u64, objects, VIEWER, "number of the platform's objects")                               \
 	F(u64, vports, VIEWER, "number of its vports on this host")                               \

@@ -410,7 +410,7 @@ static void check_random_node(void)
 		.node = "a",
 		.rules = text("[OPTIONS]\nenable: %d\n", enabled),
 		.filters_node = world_below(4),
-		.sdn = pve_sdn(&arena, "", "", "", NULL),
+		.sdn = pve_sdn(&arena, "", "", "", NULL, &(struct pve_address_list){}),
 		.members = pve_read_members(
 			&arena,
 			in_cluster ? "{\"nodelist\": {\"a\": {\"ip\": \"198.19.0.1\"}}}" : ""),

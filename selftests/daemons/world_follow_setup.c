@@ -20,7 +20,8 @@ static struct arena arena;
 static const char *listed_rules = "";
 
 static struct {
-	bool firewall_runs; /* the unit pve-firewall */
+	bool firewall_runs;   /* the unit pve-firewall */
+	bool other_is_masked; /* proxmox-firewall, which is enabled but stopped */
 	bool follower_enabled;
 	const char *failing_verb;
 } systemd;
@@ -31,6 +32,13 @@ static bool systemctl(const char *verb, const char *unit)
 		return false;
 	if (streq(verb, "is-active"))
 		return streq(unit, "pve-firewall") && systemd.firewall_runs;
+	if (streq(unit, "proxmox-firewall") && CHECK(!streq(verb, "start"))) {
+		if (streq(verb, "mask") || streq(verb, "unmask"))
+			systemd.other_is_masked = streq(verb, "mask");
+		return !streq(verb, "is-enabled") || !systemd.other_is_masked;
+	}
+	if (streq(verb, "is-enabled"))
+		return false;
 	if (streq(verb, "start") && CHECK_TEXT(unit, "pve-firewall"))
 		systemd.firewall_runs = true;
 	if (streq(verb, "mask") && CHECK_TEXT(unit, "pve-firewall"))
@@ -362,7 +370,9 @@ static void test_undo(void)
 		CHECK(writes(SERVICE_FILE, service) && does("vport set 101 --mode monitor"));
 		CHECK(follow("--setup", 1, "101.net0*monitor mode") && systemd.firewall_runs);
 		CHECK(follow("--confirm", 1, "has failed") && does("vport set 101 --mode enforce"));
+		CHECK(!systemd.other_is_masked);
 		CHECK(follow("--setup", 0, "has masked") && !systemd.firewall_runs);
+		CHECK(systemd.other_is_masked);
 	}
 	TEST("--check and --setup ask for the inspector if a guest has an IPS")
 	{
@@ -399,6 +409,7 @@ static void test_undo(void)
 	{
 		CHECK(follow("--setup", 0, "has masked") && follow("--leave", 0, ""));
 		CHECK(systemd.firewall_runs && follow("--undo", 0, ""));
+		CHECK(!systemd.other_is_masked);
 	}
 	TEST("the service is not enabled for other settings than its own")
 	{

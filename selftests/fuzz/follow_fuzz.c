@@ -55,7 +55,8 @@ static void fuzz_proxmox(const char *const *files)
 		.rules = files[0],
 		.profile = "p",
 		.filters_node = true,
-		.sdn = pve_sdn(&arena, files[5], files[5], files[6], NULL),
+		.sdn = pve_sdn(&arena, files[5], files[5], files[6], NULL,
+			       &(struct pve_address_list){}),
 		.members =
 			pve_read_members(&arena, "{\"nodelist\": {\"a\": {\"ip\": \"10.0.0.1\"}}}"),
 		.corosync = files[4],

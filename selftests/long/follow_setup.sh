@@ -45,7 +45,7 @@ begin() {
 cd $TMP/units || exit 1
 [ "\$1 \$2" != "\$FAILING_COMMAND" ] || exit 1
 case \$1 in
-    is-active) test -e "\$3" ;;
+    is-active | is-enabled) test -e "\$3" ;;
     start | enable) test ! -e "\$3.masked" && touch "\$3" ;;
     disable) rm -f "\$3" ;;
     mask) rm -f "\$3" && touch "\$3.masked" ;;

@@ -136,7 +136,7 @@ static struct pve_cluster random_cluster(void)
 		.node = "a",
 		.rules = ENABLED,
 		.sdn = pve_sdn(&arena, when(is_applied, running), when(!is_applied, pending), ipam,
-			       NULL),
+			       NULL, &(struct pve_address_list){}),
 		.corosync = "",
 		.nftables = true,
 	};

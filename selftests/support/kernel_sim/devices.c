@@ -104,7 +104,8 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 		mnl_attr_put_u32(message, IFLA_LINK, device->peer);
 	kind = mnl_attr_nest_start(message, IFLA_LINKINFO);
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, device->kind);
-	if (master && strcmp(master->kind, "openvswitch") == 0)
+	if (master &&
+	    (strcmp(master->kind, "openvswitch") == 0 || strcmp(master->kind, "vrf") == 0))
 		mnl_attr_put_strz(message, IFLA_INFO_SLAVE_KIND, master->kind);
 	else if (device->bridge)
 		mnl_attr_put_strz(message, IFLA_INFO_SLAVE_KIND, "bridge");
