@@ -364,6 +364,16 @@ static const char *main_firewall_unit(struct setup *setup)
 	return strings_first(strings_split(&setup->arena, setup->follow->reader->firewall->units));
 }
 
+static int unmask_stopped_units(struct setup *setup)
+{
+	int r = 0;
+
+	list_for_each (unit, &setup->saved.stopped_units)
+		if (r == 0)
+			r = systemctl("unmask", "--quiet", *unit);
+	return r;
+}
+
 static int start_platform_firewall(const struct setup *setup)
 {
 	int r = 0;
@@ -385,17 +395,15 @@ static int restore_platform_firewall(struct setup *setup)
 	const char *main_unit = main_firewall_unit(setup);
 	int r = restore_wiring(setup);
 
-	list_for_each (unit, &saved->stopped_units)
-		if (r == 0)
-			r = systemctl("unmask", "--quiet", *unit);
 	if (r < 0)
 		return r;
 	/* The operator has masked it for a follower that began without a setup. */
-	if (!saved->firewall_units.nr && !saved->confirm_until && service_is_masked(main_unit))
+	if (!saved->firewall_units.nr && !saved->confirm_until && service_is_masked(main_unit) &&
+	    !string_list_has(&saved->stopped_units, main_unit))
 		strings_add(&setup->arena, &saved->firewall_units, main_unit);
 	if (saved->firewall_units.nr == 0) {
 		puts("The platform's own firewall did not run at the setup, and is left as it is.");
-		return 0;
+		return unmask_stopped_units(setup);
 	}
 	r = start_platform_firewall(setup);
 	if (r == 0)
