@@ -364,7 +364,7 @@ static const char *main_firewall_unit(struct setup *setup)
 	return strings_first(strings_split(&setup->arena, setup->follow->reader->firewall->units));
 }
 
-static int unmask_stopped_units(struct setup *setup)
+static int unmask_stopped_units(const struct setup *setup)
 {
 	int r = 0;
 
@@ -376,7 +376,7 @@ static int unmask_stopped_units(struct setup *setup)
 
 static int start_platform_firewall(const struct setup *setup)
 {
-	int r = 0;
+	int r = unmask_stopped_units(setup);
 
 	list_for_each (unit, &setup->saved.firewall_units) {
 		if (r == 0)

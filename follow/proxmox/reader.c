@@ -208,7 +208,8 @@ static const char *own_cluster_name(struct pass *pass)
 	if (line && sscanf(line, "cluster_name: %63s", name) == 1)
 		return printable_text(&pass->scratch, name);
 	dict_for_each_key (path, &pass->pve->files.by_path)
-		nr_nodes += path[strlen(path) - 1] == '/';
+		if (path[strlen(path) - 1] == '/')
+			nr_nodes++;
 	return members->own_name && nr_nodes == 1 ? pass->cluster.node : NULL;
 }
 

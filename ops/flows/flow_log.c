@@ -292,13 +292,6 @@ static bool is_among(const struct string_set *vports, const struct traffic_end *
 	return end->kind == END_KIND_VPORT && !end->gone && dict_has(vports, end->name);
 }
 
-/* Whether one of the vports has sent what another vport has denied. */
-static bool is_denied_elsewhere(const struct string_set *vports, const struct reported_row *row)
-{
-	return row->side == DFW_IN && row->verdict == TRAFFIC_DENIED && !row->path.multicast &&
-	       is_among(vports, &row->path.from) && !is_among(vports, &row->path.to);
-}
-
 void keep_rows_at(const struct string_list *names, struct gathered_rows *rows)
 {
 	_cleanup_dict_ struct string_set vports = {};
@@ -310,13 +303,8 @@ void keep_rows_at(const struct string_list *names, struct gathered_rows *rows)
 		struct traffic_path *path = &gathered->row.path;
 		struct traffic_end *peer = gathered->row.side == DFW_IN ? &path->from : &path->to;
 
-		if (!gathered->after && is_denied_elsewhere(&vports, &gathered->row)) {
-			path->to = OTHER_VPORTS;
-			path->network = NULL;
-			gathered->row.rules = (struct string_list){};
-		} else if (!is_among(&vports, reporting_end(&gathered->row))) {
+		if (!is_among(&vports, reporting_end(&gathered->row)))
 			continue;
-		}
 		if (peer->inside && !is_among(&vports, peer))
 			*peer = OTHER_VPORTS;
 		if (!path->to.inside && !path->multicast)

@@ -63,9 +63,9 @@ int read_flow_log(const struct dfw_context *context, struct arena *arena,
 		  const struct flow_log_arguments *arguments, int64_t least_s,
 		  struct flow_log_result *result);
 
-/* Keeps only the rows that were logged at the vports in `names`, and those of their packets that
- * another vport has denied, without its rules. Replaces any other vport in them by OTHER_VPORTS.
- * Call it before join_flow_log(), whose sums and order would reveal the other vports' names. */
+/* Keeps only the rows that were logged at the vports in `names`, and replaces any other vport in
+ * them by OTHER_VPORTS. Call it before join_flow_log(), whose sums and order would reveal the other
+ * vports' names and verdicts. */
 void keep_rows_at(const struct string_list *names, struct gathered_rows *rows);
 
 /* Decodes and checks the hosts' untrusted answers to a query with this `sum_by`. A host whose

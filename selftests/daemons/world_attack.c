@@ -148,6 +148,10 @@ static void remove_unequal(json_t *json)
 	void *next;
 	size_t i;
 
+	/* A tenant is meant to learn that another's vport drops its packet. */
+	if (json_object_del(json, "dropped_elsewhere") == 0)
+		json_array_remove(json_object_get(json, "steps"),
+				  json_array_size(json_object_get(json, "steps")) - 1);
 	json_array_foreach (json, i, inner)
 		remove_unequal(inner);
 	if (json_object_get(json_array_get(json, 0), "initiator"))

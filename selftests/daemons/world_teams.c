@@ -6,8 +6,6 @@
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 
-#define FLOW_LOG_MS 12000
-
 static const char policy[] =
 	"group globex-db { tag team=globex }\n"
 	"service globex-sql { tcp 5432 }\n"
@@ -104,12 +102,6 @@ static void test_other_end(void)
 		CHECK(team_gets("trace", "{'from':'vm1','to':'10.77.0.2','service':'tcp 7000'}",
 				"pass"));
 		CHECK(!strstr(printed, "elsewhere"));
-	}
-	TEST("so does its flow history, which has no other denial of that VM")
-	{
-		poll(NULL, 0, FLOW_LOG_MS);
-		CHECK(team_gets("flow-history", "{}", "other vports*7001,\"verdict\":\"denied"));
-		CHECK(!strstr(printed, "\"dport\":24"));
 	}
 }
 

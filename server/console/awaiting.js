@@ -11,7 +11,8 @@ import {count, number, some} from './words.js';
 
 const MOST = 3; // entries under one heading
 const NEW_MS = 7 * 864e5;
-const CONFLICT = /conflict|duplicate|fork|clone|setting-overridden|settings-missed|assertion-broken/;
+const CONFLICT =
+  /conflict|duplicate|fork|clone|setting-overridden|settings-missed|assertion-broken/;
 
 const inMatrix = (values, ...text) => to({...address(), view: 'matrix', ...values}, text);
 
