@@ -38,7 +38,7 @@ PROMPT = re.compile(r"(\w*)[#$] (.*)")
 DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|name,|"
                   r"[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
 # These pages describe the implementation, and their blocks are diagrams and formats.
-INTERNALS = ("ARCHITECTURE.md", "design.md", "sync-design.md")
+INTERNALS = ("ARCHITECTURE.md", "design.md", "extending.md", "sync-design.md")
 TOUR = "tour.md"  # netns/readme.sh types all its commands
 # Optional features: a word in the block, and the program that the block then needs.
 NEEDS = {"libvirt": "virsh", "virsh": "virsh", "fail2ban": "fail2ban-client", "bpftool": "bpftool"}
