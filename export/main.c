@@ -1,5 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-export: reports the firewall's activity to other systems. */
+/*
+ * dfw-export: reports the firewall's activity to other systems.
+ *
+ * Theory of operation
+ *
+ * dfwd has no access to the network, and must never wait for a collector. So each export is a
+ * service of its own, which runs one exporter of the table below. Whether it is slow or dead
+ * changes no verdict.
+ *
+ * An exporter is two processes. The worker has the network and no privileges: it formats metrics,
+ * flow records or log lines, and talks to the other system. The monitor has privileges and no
+ * network: it reads the firewall's state for the worker, and answers only the requests in the
+ * exporter's table (ask.h). A compromised worker can therefore read the firewall, but not change
+ * it. If the worker ends, so does the monitor, and systemd starts both again.
+ *
+ * Metrics are pulled: the worker listens, and asks the monitor when it is scraped. Flow records and
+ * log lines are pushed: the monitor subscribes to dfwd's events (events.h), and the worker sends
+ * them on. Collectors acknowledge nothing, so the worker counts and logs the records that it knows
+ * to be lost (delivery.h).
+ */
 #include <getopt.h>
 
 #include "common/base/clock.h"

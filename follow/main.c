@@ -1,7 +1,27 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-follow keeps dfw's vports and policy in sync with a platform, such as Kubernetes or Proxmox
- * VE. Each platform has a reader, which reads its configuration. This file parses the command line,
- * and runs the follower as a daemon, once, or from a guest's start hook (--guest). */
+/*
+ * dfw-follow keeps dfw's vports and policy in sync with a platform, such as Kubernetes or Proxmox
+ * VE. This file parses the command line, and runs the follower as a daemon, once, or from a guest's
+ * start hook (--guest).
+ *
+ * Theory of operation
+ *
+ * The platform is the source of truth. A follower does not translate its events into commands: it
+ * compares what the platform says now with what dfwd has, and sends the difference. So a missed
+ * event or a restart is made up for in the next round.
+ *
+ * Each platform has a reader, which describes every guest, namespace or the like as an object, with
+ * its vports, its members of groups and its piece of the policy (core/follow.h). The rest is the
+ * same for all platforms. A round merges the objects, updates the follower's tiers, the members and
+ * the vports, and writes a report for `dfwctl status` (core/round.c).
+ *
+ * A follower writes only what it owns: its part of the policy, and the platform's settings in the
+ * record of a VM. What an operator has set stays.
+ *
+ * Tenants write many of the objects, so one bad object must neither stop the others nor open its
+ * guests. If its policy is invalid or too large, it gets a fallback that blocks them. For the same
+ * reason a vport that no object lists is deleted only when its device is gone.
+ */
 #include <ctype.h>
 #include <getopt.h>
 #include <limits.h>

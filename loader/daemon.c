@@ -1,5 +1,31 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Starts and stops dfwd's components, and runs its event loop and periodic work. */
+/*
+ * Starts and stops dfwd's components, and runs its event loop and periodic work.
+ *
+ * Theory of operation
+ *
+ * dfwd decides no packet. It keeps the kernel's programs and maps equal to the wanted state, which
+ * is the policy, the vports and the members of groups. That state is saved in state.db. Programs,
+ * links and maps are pinned, so filtering goes on and flows survive while dfwd is not running.
+ *
+ * A change comes from dfwctl, a follower or dfwsyncd (serve/), or from the kernel, as when a device
+ * appears. A component of change/ checks it, and realise/ brings it into the kernel: it builds new
+ * tables beside the active ones, and switches with one write. An error before that write leaves the
+ * active tables as they were. If the wanted state cannot be built, `status` says so and dfwd keeps
+ * trying; blocks and quarantines then take effect as overrides of the active tables.
+ *
+ * A start must never open a vport. So it first takes over the pins, then attaches to the known
+ * devices, and only then reads the policy. Until that is in the kernel, a new vport drops
+ * everything. After a crash the same steps run, and remove what the last dfwd has left half done.
+ *
+ * The main thread runs all components, so they share their data without locks. It waits for
+ * requests, netlink messages and the datapath's events. A tick does what nothing announces:
+ * it sweeps expired flows, follows the schedules of rules, and repairs hooks and pins that another
+ * program has removed. Only a few slow jobs, such as writing the flow log, have helper threads. The
+ * parser and the compiler read tenants' text, so they run in a child without privileges.
+ *
+ * dfwd has no access to the network. It learns of other hosts only through dfwsyncd.
+ */
 #include <errno.h>
 #include <signal.h>
 #include <stdlib.h>

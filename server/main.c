@@ -1,7 +1,30 @@
 // SPDX-License-Identifier: GPL-2.0
-/* dfw-api: the API and the console over HTTPS. This process only accepts connections. Each one gets
- * a privileged process (the monitor) and an unprivileged one (the worker), so a slow or broken
- * connection affects no other. */
+/*
+ * dfw-api: the API and the console over HTTPS.
+ *
+ * Theory of operation
+ *
+ * The API offers the same operations as dfwctl, to users who are not root. A request therefore
+ * crosses from a client that nobody trusts to code that can change the firewall, and the server is
+ * divided at that border.
+ *
+ * This process only accepts connections. Each connection gets two processes of its own, so a slow
+ * or broken one affects no other:
+ *
+ *   - The worker has no privileges. It speaks TLS and HTTP, and turns a path into an operation
+ *     with its arguments (routes.c).
+ *   - The monitor is privileged, and does not trust its worker. It checks the credentials of each
+ *     request anew, and runs the operation (monitor.c).
+ *
+ * The monitor asks access/ whether the user's role allows the operation. For a tenant, access/ also
+ * confines the arguments to the tenant's own vports and rules, and removes from the result what
+ * the tenant may not see.
+ *
+ * The server keeps no copy of the firewall's state: each operation reads the pins or asks the
+ * daemons. The limits that span connections are locks on a shared file, which the kernel releases
+ * when a process dies (share.h). Not even a monitor can read the keys of the certificate
+ * authorities (isolation.c).
+ */
 #include <fcntl.h>
 #include <getopt.h>
 #include <libgen.h>

@@ -1,5 +1,34 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Starts and stops dfwsyncd's components, and runs its event loop. */
+/*
+ * Starts and stops dfwsyncd's components, and runs its event loop.
+ *
+ * Theory of operation
+ *
+ * dfwsyncd joins the hosts into one firewall, without a central server. No packet depends on it:
+ * while it is down, its host filters by the last state that it has received.
+ *
+ * It spreads three kinds of state, each in its own way:
+ *
+ *   - Vports. Each host publishes its own in the registry, of which all hosts have a full copy.
+ *     dfwd gets the others' vports from it, so that a rule can name a VM on any host (vports/).
+ *   - Decisions, such as policies, blocks and quarantines. They are entries of the cluster log,
+ *     which is saved in sync.db and replicated to all hosts (log/).
+ *   - Flows. They are read from the kernel's maps and copied to a few other hosts, so that they
+ *     survive a migration or the loss of their host (flows/).
+ *
+ * Each vport has one owner, which its epoch names. A host takes a vport over by claiming a higher
+ * epoch, and the others then refuse what the former owner writes. Order always comes from such
+ * counters, never from the hosts' clocks.
+ *
+ * The rules of the protocol are in sync/, a state machine without I/O, which the simulator runs
+ * too. This folder gives it the network, the disk, the kernel's maps and the link to dfwd. One
+ * thread runs it all: after each wait for events, turn() lets every component do the work that has
+ * become due.
+ *
+ * The daemon faces the network, so it drops root before it opens its database or hears a peer.
+ * Peers are authenticated by their certificates. Only an operator host may decide for the cluster;
+ * any other speaks for itself alone. docs/sync-design.md lists the invariants.
+ */
 #include <errno.h>
 #include <signal.h>
 #include <sys/signalfd.h>
