@@ -230,15 +230,9 @@ static __always_inline void event_describe_flow(struct dfw_event *event,
 DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw_flow *flow)
 {
 	struct dfw_event *event;
-	__s64 suppressed = 0;
 
 	if (!p)
 		return 0;
-	if (type == DFW_EVENT_ADDRESS) {
-		suppressed = event_limit(p);
-		if (suppressed < 0)
-			return 0;
-	}
 	event = event_reserve(p->slot, sizeof(*event));
 	if (!event) {
 		event_lost();
@@ -247,7 +241,6 @@ DFW_STEP int event_packet(struct packet *p, __u32 type, __u32 reason, struct dfw
 	__builtin_memset(event, 0, sizeof(*event));
 	event_describe(event, p, type, reason);
 	__builtin_memcpy(event->mac, p->headers.source_mac, sizeof(event->mac));
-	event->suppressed = suppressed;
 	if (flow)
 		event_describe_flow(event, flow);
 	event_submit(event);

@@ -91,11 +91,9 @@ static void forget_claims(void *learn, uint32_t slot)
 	learn_forget(learn, slot);
 }
 
-static void close_learning(void *part)
+static void close_learning(void *learn)
 {
-	struct learn *learn = part;
-
-	dict_clear(&learn->recent);
+	learn_close(learn);
 }
 
 static void see(void *part, const struct event_view *view)
@@ -114,7 +112,7 @@ static void see(void *part, const struct event_view *view)
 }
 
 static const struct listener learning = {
-	.types = HEARS(DFW_EVENT_ADDRESS),
+	.types = HEARS(DFW_EVENT_ADDRESS) | HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
 	.take = learn_from_event,
 	.slot_freed = forget_claims,
 	.close = close_learning,

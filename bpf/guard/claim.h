@@ -7,7 +7,7 @@
 
 /*
  * A vport can gain an address that the operator has not configured. docs/design.md, "Whose address
- * is it?", has the invariants.
+ * is it?", has the states and the evidence.
  *
  *	probe_ask	the VM asks whether an address is free: an ARP probe (RFC 5227 2.1.1), or
  *			duplicate address detection (RFC 4862 5.4.2)
@@ -17,7 +17,11 @@
  *			nobody has answered, and dfwd knows no other vport with the address.
  *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
  *	claim_sample	the VM begins a flow from an unknown address, which no guard forbids
- *	claim_keep	the VM confirms that it still has one of its addresses
+ *	claim_answer	the VM answers a question of dfwd
+ *	claim_hear	another station uses, probes for or calls an address that the vport has
+ *			learned
+ *
+ * An event's direction tells who has acted. DFW_OUT: the VM; DFW_IN: another station.
  *
  * Probes are stored in the LRU map `probes`. If one is evicted, dfwd asks again.
  *
@@ -26,7 +30,9 @@
 
 #define CLAIMS_PER_SECOND 20
 #define CLAIMS_BURST	  40
-#define CLAIM_SAMPLE_NS	  (NS_PER_SECOND / 2)
+/* Hints leave the last quarter of the burst to evidence. */
+#define CLAIM_HINTS_NS	(CLAIMS_BURST * 3 / 4 * NS_PER_SECOND / CLAIMS_PER_SECOND)
+#define CLAIM_SAMPLE_NS (NS_PER_SECOND / 2)
 
 static __always_inline bool vport_learns(const struct dfw_vport_config *config)
 {
@@ -49,20 +55,88 @@ static __always_inline bool vport_may_claim(const struct dfw_vport_config *confi
 	       vport_owned(config, addr) & (OWNED_ONCE_USED | OWNED_WITHIN);
 }
 
-/* Reports the address to dfwd. These events have a rate limit per vport. False: not reported. */
-static __always_inline bool claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
+/* ---- The addresses of siblings --------------------------------------------------------------- */
+
+#define SIBLING_SHIFT 8
+
+/* Returns the enum owned of an address that the vport in `slot` has learned in the address space of
+ * `own`, or else that vport's `next_sibling` << SIBLING_SHIFT. */
+DFW_STEP __u32 sibling_owned(const struct dfw_vport_config *own, const struct dfw_addr *addr,
+			     __u32 slot, __u32 bank)
 {
-	struct dfw_vport_state *state = vport_state(p->slot);
+	const struct dfw_vport_config *config = vport_config(slot, bank);
+
+	if (!own || !addr || !config)
+		return 0;
+	if (config->spaces.other != own->spaces.other || config->spaces.vlans[0] ||
+	    own->spaces.vlans[0])
+		return config->next_sibling << SIBLING_SHIFT;
+	for (__u32 i = 0; i < DFW_VPORT_ADDRESSES && i < config->nr_addresses; i++)
+		if (config->address_flags[i] & DFW_ADDRESS_LEARNED &&
+		    addr_equal(&config->addresses[i], addr))
+			return owned_as_learned(config->address_flags[i]);
+	return config->next_sibling << SIBLING_SHIFT;
+}
+
+/* Returns the enum owned of an address that a sibling has learned, or 0. */
+DFW_STEP int siblings_owned(const struct dfw_vport_config *own, const struct dfw_addr *addr,
+			    __u32 bank)
+{
+	__u32 next;
+
+	if (!own || !vport_learns(own))
+		return 0;
+	next = own->next_sibling;
+	for (int i = 0; i < DFW_MAX_SIBLINGS && next && next - 1 != own->slot; i++) {
+		const __u32 found = sibling_owned(own, addr, next - 1, bank);
+
+		if (found & OWNED)
+			return found;
+		next = found >> SIBLING_SHIFT;
+	}
+	return 0;
+}
+
+/* Like vport_owned. A vport that learns may also use what its siblings have learned. */
+static __always_inline int vm_owned(const struct packet *p, const struct dfw_vport_config *config,
+				    const struct dfw_addr *addr)
+{
+	const int owned = vport_owned(config, addr);
+
+	if (likely(owned & OWNED))
+		return owned;
+	return owned | siblings_owned(config, addr, p->bank);
+}
+
+static __always_inline bool vm_owns(const struct packet *p, const struct dfw_vport_config *config,
+				    const struct dfw_addr *addr)
+{
+	return vport_owns(config, addr) || siblings_owned(config, addr, p->bank);
+}
+
+/* ---- Evidence -------------------------------------------------------------------------------- */
+
+static __always_inline bool claim_event(struct packet *p, const struct dfw_addr *addr, __u32 claim)
+{
 	struct dfw_addr local = p->key.local;
 	bool reported;
 
-	if (!state ||
-	    !bucket_take(&state->bucket_claims_ns, p->now_ns, CLAIMS_PER_SECOND, CLAIMS_BURST))
-		return false;
 	p->key.local = *addr;
 	reported = event_packet(p, DFW_EVENT_ADDRESS, claim, NULL);
 	p->key.local = local;
 	return reported;
+}
+
+/* Reports the address to dfwd. These events have a rate limit per vport. False: not reported. */
+static __always_inline bool claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
+{
+	struct dfw_vport_state *state = vport_state(p->slot);
+
+	if (!state ||
+	    (claim == DFW_CLAIM_SENT && state->bucket_claims_ns > p->now_ns + CLAIM_HINTS_NS) ||
+	    !bucket_take(&state->bucket_claims_ns, p->now_ns, CLAIMS_PER_SECOND, CLAIMS_BURST))
+		return false;
+	return claim_event(p, addr, claim);
 }
 
 static __always_inline struct dfw_probe_key probe_key(const struct packet *p,
@@ -71,13 +145,13 @@ static __always_inline struct dfw_probe_key probe_key(const struct packet *p,
 	return (struct dfw_probe_key){.address = *addr, .slot = p->slot, .kind = which};
 }
 
-DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
+static __always_inline int probe_ask(struct packet *p, const struct dfw_addr *addr)
 {
 	const __u64 open = DFW_PROBE_OPEN;
 	struct dfw_probe_key key;
 
 	/* A unicast probe does not show that an address is free. */
-	if (!p || !addr || !(p->flags & PACKET_LINK_CAST))
+	if (!(p->flags & PACKET_LINK_CAST))
 		return 0;
 	key = probe_key(p, addr, DFW_PROBE_OF_VM);
 	/* Reports are rate-limited, so a flood of probes cannot evict those of other vports. */
@@ -89,14 +163,12 @@ DFW_STEP int probe_ask(struct packet *p, const struct dfw_addr *addr)
 /* Records that another station uses an address which the VM has probed. p->headers.source_mac is
  * the MAC that the ARP or ND answer names. Since a proxy may have answered, dfwd then asks that MAC
  * by unicast. `proves` is true if this frame may be the reply to that second probe. */
-DFW_STEP int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
+static __always_inline int probe_hear(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_probe_key key;
 	__u64 *probe;
 	bool checking, reported;
 
-	if (!p || !addr)
-		return 0;
 	key = probe_key(p, addr, DFW_PROBE_OF_VM);
 	probe = bpf_map_lookup_elem(&probes, &key);
 	if (!probe || *probe == DFW_PROBE_TAKEN)
@@ -118,7 +190,8 @@ static __always_inline bool probe_is_free(const struct packet *p, const struct d
 }
 
 /* May the VM use an address that its vport does not have yet? Reports the use to dfwd: as
- * DFW_CLAIM_FREE if it may, and otherwise as the enum dfw_claim `as`. */
+ * DFW_CLAIM_FREE if it may, and otherwise as the enum dfw_claim `as`, unless that is 0. With
+ * DFW_CLAIM_ASKED the VM only probes for it. */
 DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
 	const struct dfw_vport_config *config;
@@ -129,8 +202,13 @@ DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 	config = vport_config(p->slot, p->bank);
 	if (!config || !vport_may_claim(config, addr))
 		return false;
+	if (as == DFW_CLAIM_ASKED) {
+		probe_ask(p, addr);
+		return false;
+	}
 	is_free = probe_is_free(p, addr);
-	claim_tell(p, addr, is_free ? DFW_CLAIM_FREE : as);
+	if (is_free || as)
+		claim_tell(p, addr, is_free ? DFW_CLAIM_FREE : as);
 	return is_free;
 }
 
@@ -143,7 +221,7 @@ static __always_inline bool claim_is_pending(const struct packet *p,
 	if (likely(!(config->flags & DFW_VPORT_LEARNS_FIRST)) ||
 	    dfw_vport_monitors(config, p->now_ns))
 		return false;
-	owned = vport_owned(config, &p->key.local);
+	owned = vm_owned(p, config, &p->key.local);
 	if (owned & OWNED)
 		return (owned & (OWNED_PENDING | OWNED_WITHIN)) == OWNED_PENDING;
 	if (p->direction == DFW_OUT)
@@ -160,7 +238,7 @@ static __always_inline int claim_called(struct packet *p)
 
 	if (config && vport_learns(config) && !vport_only_observes(config) &&
 	    p->direction == DFW_IN && !(p->flags & PACKET_LINK_CAST) &&
-	    !vport_owns(config, &p->key.local))
+	    !vm_owns(p, config, &p->key.local))
 		claim(p, &p->key.local, DFW_CLAIM_SENT);
 	return 0;
 }
@@ -173,7 +251,7 @@ static __always_inline bool claim_sample(struct packet *p, const struct dfw_vpor
 	struct dfw_probe_key key;
 	const __u64 *probe;
 
-	if (vport_owns(config, &p->key.local))
+	if (vm_owns(p, config, &p->key.local))
 		return false;
 	state = vport_state(p->slot);
 	if (!state || state->bucket_claims_ns > p->now_ns + 2 * CLAIM_SAMPLE_NS)
@@ -188,16 +266,46 @@ static __always_inline bool claim_sample(struct packet *p, const struct dfw_vpor
 	return true;
 }
 
-DFW_STEP int claim_keep(struct packet *p, const struct dfw_addr *addr)
+/* Takes the VM's use of an address as the answer to dfwd's question, and returns false if there is
+ * none. `proves`: no proxy sends such a frame. The map keeps the answer in case its event is lost.
+ * A question causes at most two events, so they need no rate limit. */
+DFW_STEP bool claim_answer(struct packet *p, const struct dfw_addr *addr, bool proves)
 {
 	struct dfw_probe_key key;
+	__u64 *question;
 
 	if (!p || !addr)
-		return 0;
+		return false;
 	key = probe_key(p, addr, DFW_PROBE_TO_VM);
-	if (bpf_map_lookup_elem(&probes, &key) && bpf_map_delete_elem(&probes, &key) == 0)
-		claim_tell(p, addr, DFW_CLAIM_KEPT);
-	return 0;
+	question = bpf_map_lookup_elem(&probes, &key);
+	if (!question || *question == DFW_PROBE_ANSWERED)
+		return false;
+	if (!proves && *question == DFW_PROBE_CHECKING)
+		return true;
+	*question = proves ? DFW_PROBE_ANSWERED : DFW_PROBE_CHECKING;
+	claim_event(p, addr, proves ? DFW_CLAIM_KEPT : DFW_CLAIM_ANSWERED);
+	return true;
+}
+
+/* Reports another station's ARP or ND about an address as the enum dfw_claim `as`, if the vport has
+ * learned that address, and returns whether it has. Otherwise the station's use of the address may
+ * answer a probe; `checks` is then `proves` of probe_hear. */
+DFW_STEP bool claim_hear(struct packet *p, const struct dfw_addr *addr, __u32 as, bool checks)
+{
+	const struct dfw_vport_config *config;
+
+	if (!p || !addr)
+		return false;
+	config = vport_config(p->slot, p->bank);
+	if (!config || config->flags & DFW_VPORT_HOST)
+		return false;
+	if (vport_owned(config, addr) & OWNED_LEARNED) {
+		claim_tell(p, addr, as);
+		return true;
+	}
+	if (as == DFW_CLAIM_USED || as == DFW_CLAIM_ANSWERED)
+		probe_hear(p, addr, checks);
+	return false;
 }
 
 #endif

@@ -178,7 +178,7 @@ static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vp
 		return DFW_REASON_DESTINATION_MAC;
 	if (!checks_addresses(config))
 		return VERDICT_PASS;
-	if (p->direction == DFW_OUT && !vport_owns(config, source))
+	if (p->direction == DFW_OUT && !vm_owns(p, config, source))
 		return DFW_REASON_SOURCE_ADDRESS;
 	if (p->direction == DFW_IN && vport_owns_alone(config, source))
 		return DFW_REASON_OWN_ADDRESS;
@@ -228,25 +228,29 @@ static __always_inline bool local_is_own(const struct packet *p,
 	if (p->direction == DFW_OUT && (!(config->profile.flags & DFW_PROFILE_GUARD_ADDRESS) ||
 					addr_unspecified(&p->key.local)))
 		return true;
-	return p->flags & PACKET_CLAIMS || vport_owns(config, &p->key.local) || is_bfd_echo(p);
+	return p->flags & PACKET_CLAIMS || vm_owns(p, config, &p->key.local) || is_bfd_echo(p);
 }
 
-/* May the VM announce this address by ARP or ND? */
+/* May the VM announce this address by ARP or ND? `proves`: no proxy sends such a frame. */
 static __always_inline bool spoof_use(struct packet *p, const struct dfw_vport_config *config,
-				      const struct dfw_addr *addr)
+				      const struct dfw_addr *addr, bool proves)
 {
+	__u32 evidence;
 	int owned;
 
 	if (!checks_addresses(config) && !vport_learns(config))
 		return true;
-	owned = vport_owned(config, addr);
-	if (owned & (OWNED_ALONE | OWNED_TOO))
-		claim_keep(p, addr);
-	else if (!claim(p, addr, DFW_CLAIM_USED))
-		/* An address within the vport's prefix is allowed anyway. It was reported to dfwd,
-		 * since other vports may later share the prefix. */
-		return owned & OWNED_WITHIN || vport_only_observes(config);
-	return true;
+	owned = vm_owned(p, config, addr);
+	if (owned & (OWNED_WITHIN | OWNED_ONCE_USED))
+		proves = true;
+	evidence = proves ? DFW_CLAIM_USED : DFW_CLAIM_SENT;
+	if (claim_answer(p, addr, proves))
+		evidence = 0;
+	if (owned & (OWNED_ALONE | OWNED_TOO) || claim(p, addr, evidence))
+		return true;
+	/* An address within the vport's prefix is allowed anyway. It was reported to dfwd, since
+	 * other vports may later share the prefix. */
+	return owned & OWNED_WITHIN || vport_only_observes(config);
 }
 
 #define ARP_REQUEST  1
@@ -273,13 +277,27 @@ static __always_inline __be32 arp_ip(const __u8 *bytes)
 	return ip;
 }
 
+/* Does the sender itself have its address? A proxy only answers ordinary requests, by unicast. */
+static __always_inline bool arp_proves(const struct packet *p, const struct arp *arp)
+{
+	return arp->operation == bpf_htons(ARP_REQUEST) || p->flags & PACKET_LINK_CAST ||
+	       !arp_ip(arp->target_ip) || arp_ip(arp->target_ip) == arp_ip(arp->sender_ip);
+}
+
+/* Is this the reply to a probe that names the VM's own MAC, as those of dfwd do? */
+static __always_inline bool arp_answers_itself(const struct arp *arp)
+{
+	return arp->operation == bpf_htons(ARP_REPLY) && !arp_ip(arp->target_ip) &&
+	       mac_equal(arp->sender_mac, arp->target_mac);
+}
+
 /* ARP (RFC 826, RFC 5227) and the RARP announcement that QEMU sends for a VM that has moved. */
 DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 {
 	struct dfw_vport_config *config;
 	struct dfw_addr sender, target;
 	struct arp arp;
-	bool checked;
+	bool checked, only_asks, to_neutral;
 
 	if (!p)
 		return DFW_REASON_INTERNAL;
@@ -296,6 +314,9 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	checked = config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC;
 	addr_from_v4(&sender, arp_ip(arp.sender_ip));
 	addr_from_v4(&target, arp_ip(arp.target_ip));
+	only_asks =
+		addr_unspecified(&sender) || arp_ip(arp.sender_ip) == bpf_htonl(DFW_NEUTRAL_IP4);
+	to_neutral = arp_ip(arp.target_ip) == bpf_htonl(DFW_NEUTRAL_IP4);
 
 	if (p->headers.ethertype == ETH_P_RARP) {
 		if (arp.operation != bpf_htons(RARP_REQUEST))
@@ -327,10 +348,9 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 			return DFW_REASON_ARP_SPOOF;
 		/* A probe (RFC 5227 2.1.1) has no sender address and asks whether the target is
 		 * free. It claims nothing: the VM may learn that another host has the address. */
-		if (addr_unspecified(&sender) ||
-		    arp_ip(arp.sender_ip) == bpf_htonl(DFW_NEUTRAL_IP4)) {
+		if (only_asks) {
 			if (vport_only_observes(config) && !vport_owns(config, &target))
-				probe_ask(p, &target);
+				claim(p, &target, DFW_CLAIM_ASKED);
 			if (!checks_addresses(config))
 				return VERDICT_PASS;
 			if (arp.operation != bpf_htons(ARP_REQUEST))
@@ -339,22 +359,28 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 				return VERDICT_PASS;
 			if (!vport_may_claim(config, &target))
 				return DFW_REASON_ARP_SPOOF;
-			probe_ask(p, &target);
+			claim(p, &target, DFW_CLAIM_ASKED);
 			return VERDICT_PASS;
 		}
-		if (spoof_use(p, config, &sender))
+		if (vport_learns(config) && arp_answers_itself(&arp)) {
+			claim_answer(p, &sender, true);
+			return DFW_REASON_FOR_OTHERS;
+		}
+		if (spoof_use(p, config, &sender, arp_proves(p, &arp)))
 			return VERDICT_PASS;
-		/* All NICs of a VM may reply for an address. A request shows which one uses it. */
-		if (config->next_sibling && arp.operation == bpf_htons(ARP_REQUEST))
-			claim(p, &sender, DFW_CLAIM_SENT);
-		return DFW_REASON_ARP_SPOOF;
+		/* It is no spoofing to answer dfwd. */
+		return vport_learns(config) && to_neutral ? DFW_REASON_FOR_OTHERS
+							  : DFW_REASON_ARP_SPOOF;
 	}
 	if (vport_learns(config)) {
 		__builtin_memcpy(p->headers.source_mac, arp.sender_mac,
 				 sizeof(p->headers.source_mac));
 		/* A reply to the dummy source address of dfwd's probes does not prove ownership: it
 		 * may be a delayed answer of proxy ARP. */
-		probe_hear(p, &sender, arp_ip(arp.target_ip) != bpf_htonl(DFW_NEUTRAL_IP4));
+		claim_hear(p, &sender, arp_proves(p, &arp) ? DFW_CLAIM_USED : DFW_CLAIM_ANSWERED,
+			   !to_neutral);
+		if (p->flags & PACKET_LINK_CAST && !addr_equal(&sender, &target))
+			claim_hear(p, &target, only_asks ? DFW_CLAIM_ASKED : DFW_CLAIM_SENT, false);
 	}
 	/* Drop ARP that impersonates the VM. Learned addresses are exempt, since the VM must see
 	 * conflicts over them (RFC 5227 2.4). */
@@ -441,20 +467,27 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 	return walk.reason;
 }
 
-/* Records a neighbour advertisement to the VM as evidence that its target is in use. One without
- * Override may come from a proxy (RFC 4861 7.2.8) and is ignored, except for the subnet-router
- * anycast address (RFC 4291 2.6.1), whose real owners do not set that flag. */
-DFW_STEP int nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *target)
+/* Does the sender of an advertisement have its target? One without Override may come from a proxy
+ * (RFC 4861 7.2.8), except for the subnet-router anycast address (RFC 4291 2.6.1), whose real
+ * owners do not set that flag. */
+static __always_inline bool nd_proves(context_t *ctx, const struct packet *p,
+				      const struct dfw_addr *target)
+{
+	return nd_has_flag(ctx, p, ND_FLAG_OVERRIDE) || !addr_half(target, 1);
+}
+
+/* Records a neighbour advertisement to the VM as evidence that its target is in use. */
+static __always_inline void nd_hear(context_t *ctx, struct packet *p, const struct dfw_addr *target)
 {
 	__u8 option[8];
 
-	if (!p || !target || (!nd_has_flag(ctx, p, ND_FLAG_OVERRIDE) && addr_half(target, 1)))
-		return 0;
+	if (!nd_proves(ctx, p, target))
+		return;
 	if (p->headers.l4_bytes >= 32 &&
 	    context_load(ctx, p->headers.l4_offset + 24, option, sizeof(option)) &&
 	    option[0] == ND_OPTION_TARGET_LINK)
 		__builtin_memcpy(p->headers.source_mac, option + 2, sizeof(p->headers.source_mac));
-	return probe_hear(p, target, true);
+	claim_hear(p, target, DFW_CLAIM_USED, true);
 }
 
 /* Is this a neighbour solicitation from dfw's dummy address, which asserts no ownership? */
@@ -463,6 +496,17 @@ static __always_inline bool nd_only_asks(const struct packet *p, const struct df
 	return p->headers.icmp_type == ICMP6_NEIGHBOUR_SOLICITATION &&
 	       addr_half(source, 0) == DFW_NEUTRAL_IP6_HIGH &&
 	       addr_half(source, 1) == DFW_NEUTRAL_IP6_LOW;
+}
+
+/* Reports a solicitation to the VM that comes from a learned address, or asks all stations for
+ * one. */
+static __always_inline void nd_hear_solicitation(struct packet *p, const struct dfw_addr *target)
+{
+	const struct dfw_addr *source = &p->key.remote;
+	const bool only_asks = addr_unspecified(source) || nd_only_asks(p, source);
+
+	if (!claim_hear(p, source, DFW_CLAIM_USED, true) && p->flags & PACKET_LINK_CAST)
+		claim_hear(p, target, only_asks ? DFW_CLAIM_ASKED : DFW_CLAIM_SENT, false);
 }
 
 /* Checks neighbour discovery and MLD. RFC 4861 6.1 and 7.1 require hop limit 255, code 0 and no
@@ -513,8 +557,8 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 				       : VERDICT_PASS;
 		if (!unspecified && !addr_link_local(source))
 			return DFW_REASON_ND;
-		return unspecified || spoof_use(p, config, source) ? VERDICT_PASS
-								   : DFW_REASON_ND_SPOOF;
+		return unspecified || spoof_use(p, config, source, true) ? VERDICT_PASS
+									 : DFW_REASON_ND_SPOOF;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
 		header = 24;
@@ -553,7 +597,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 
 	if (p->direction == DFW_OUT && !unspecified &&
 	    !(nd_only_asks(p, source) ? !checked || vport_may_claim(config, &target)
-				      : spoof_use(p, config, source)))
+				      : spoof_use(p, config, source, true)))
 		return DFW_REASON_ND_SPOOF;
 	/* Learned addresses are exempt, since the VM must see conflicts over them (RFC 4862
 	 * 5.4.4). */
@@ -573,9 +617,11 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 			return DFW_REASON_FOR_OTHERS;
 		break;
 	case ICMP6_NEIGHBOUR_SOLICITATION:
+		if (p->direction == DFW_IN && vport_learns(config))
+			nd_hear_solicitation(p, &target);
 		if (vport_only_observes(config) && p->direction == DFW_OUT && unspecified &&
 		    !vport_owns(config, &target))
-			probe_ask(p, &target);
+			claim(p, &target, DFW_CLAIM_ASKED);
 		if (!checked)
 			break;
 		/* RFC 4861 7.2.3: discard solicitations for other nodes. But a VM that probes an
@@ -589,14 +635,14 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 		/* Duplicate detection claims nothing (RFC 4862 5.1). */
 		if (!vport_may_claim(config, &target))
 			return DFW_REASON_ND_SPOOF;
-		probe_ask(p, &target);
+		claim(p, &target, DFW_CLAIM_ASKED);
 		break;
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
 		/* RFC 4861 7.1.2: a solicited advertisement must be unicast. */
 		if (addr_multicast(destination) && nd_has_flag(ctx, p, ND_FLAG_SOLICITED))
 			return DFW_REASON_ND;
 		if (p->direction == DFW_OUT) {
-			if (!spoof_use(p, config, &target))
+			if (!spoof_use(p, config, &target, nd_proves(ctx, p, &target)))
 				return DFW_REASON_ND_SPOOF;
 			break;
 		}
@@ -713,7 +759,7 @@ static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p
 {
 	__u8 type = 0;
 
-	if (!vport_owns(config, &p->key.local) &&
+	if (!vm_owns(p, config, &p->key.local) &&
 	    !(vport_may_claim(config, &p->key.local) && probe_is_free(p, &p->key.local)))
 		return false;
 	return context_load(ctx, p->headers.l4_offset + sizeof(struct udp), &type, sizeof(type)) &&

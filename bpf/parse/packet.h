@@ -446,8 +446,15 @@ enum owned {
 	OWNED_WITHIN = 1 << 2,	  /* in a prefix of the vport */
 	OWNED_ONCE_USED = 1 << 3, /* in a shared prefix: belongs to the vport that uses it */
 	OWNED_PENDING = 1 << 4,	  /* beside OWNED_TOO, see DFW_ADDRESS_PENDING */
+	OWNED_LEARNED = 1 << 5,	  /* beside OWNED_TOO */
 	OWNED = OWNED_ALONE | OWNED_TOO | OWNED_WITHIN,
 };
+
+/* Returns the enum owned of a learned address that has these enum dfw_address_flag. */
+static __always_inline int owned_as_learned(__u8 flags)
+{
+	return OWNED_TOO | OWNED_LEARNED | (flags & DFW_ADDRESS_PENDING ? OWNED_PENDING : 0);
+}
 
 /* Matches `addr` against the vport's address or prefix number `i`. Returns enum owned. */
 DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct dfw_addr *addr,
@@ -472,8 +479,8 @@ DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct d
 									: OWNED_WITHIN;
 	if (config->address_flags[i] & DFW_ADDRESS_OFFERED)
 		return OWNED_ONCE_USED;
-	if (config->address_flags[i] & DFW_ADDRESS_PENDING)
-		return OWNED_TOO | OWNED_PENDING;
+	if (config->address_flags[i] & DFW_ADDRESS_LEARNED)
+		return owned_as_learned(config->address_flags[i]);
 	return bits || config->address_flags[i] ? OWNED_TOO : OWNED_ALONE;
 }
 

@@ -34,7 +34,7 @@ static __always_inline bool sibling_has_flow(struct packet *p, const struct dfw_
 		return true;
 	if (flow->on_change == DFW_ON_CHANGE_MONITORED && !dfw_vport_monitors(own, p->now_ns))
 		return false;
-	if (checks_addresses(own) && !vport_owns(own, &p->key.local) &&
+	if (checks_addresses(own) && !vm_owns(p, own, &p->key.local) &&
 	    !vport_owns(config, &p->key.local))
 		return false;
 	return p->direction != flow->initiator || p->key.protocol == PROTOCOL_TCP ||

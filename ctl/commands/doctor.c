@@ -36,7 +36,7 @@ void problem_lines(struct table *table, const struct found_problem_list *problem
 		const bool ends_kind =
 			i + 1 == problems->nr || problems->items[i + 1].name != problem->name;
 
-		if (problem->subject && !all && problem->severity == PROBLEM_IS_WARNING)
+		if (problem->subject && !all && !problem_is_urgent(problem->name))
 			continue;
 		problem_line(table, problem);
 		if (ends_kind)

@@ -24,7 +24,8 @@ static void add_time_cell(struct table *table, const char *timestamp)
 	text_cell(table, table_is_csv() ? timestamp : text);
 }
 
-static void add_packet_cells(struct table *table, const struct event_packet *packet)
+static void add_packet_cells(struct table *table, const char *vport,
+			     const struct event_packet *packet)
 {
 	const struct flow_tuple *tuple = &packet->tuple;
 	_cleanup_arena_ struct arena arena = {};
@@ -36,8 +37,12 @@ static void add_packet_cells(struct table *table, const struct event_packet *pac
 	else if (packet->target)
 		detail = arena_printf(&arena, "for %s", packet->target);
 	if (packet->arp_sender) {
+		const char *sender = packet->arp_sender;
+
+		if (packet->names.src_name && !streq(packet->names.src_name, vport))
+			sender = arena_printf(&arena, "%s of %s", sender, packet->names.src_name);
 		text_cell(table, "arp");
-		table_cell(table, COLOR_NONE, "%s (%s)", packet->arp_sender,
+		table_cell(table, COLOR_NONE, "%s (%s)", sender,
 			   string_or(packet->arp_mac, packet->mac));
 		text_cell(table, packet->target);
 	} else if (event_packet_is_known_by_mac(packet)) {
@@ -72,7 +77,7 @@ static enum exit_status print_drops(const struct invocation *call,
 		else
 			table_cell(table, COLOR_BOLD, "%s", drop->head.vport);
 		text_cell(table, event_packet_direction_text(&drop->packet));
-		add_packet_cells(table, &drop->packet);
+		add_packet_cells(table, drop->head.vport, &drop->packet);
 		if (drop->packet.would_drop)
 			table_cell(table, COLOR_YELLOW, "would drop: %s", drop->packet.reason);
 		else

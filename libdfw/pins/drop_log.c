@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes and reads the drop log, a mapped file with the most recent dropped packets. */
 #include <fcntl.h>
+#include <netinet/icmp6.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -331,6 +332,43 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 }
 
 /* ---- For readers------------------------------------------------------------------------------ */
+
+/* Whether the packet was dropped because its VM has used this address. */
+static bool is_spoofing_of(const struct dfw_packet_event *packet, const struct dfw_addr *address)
+{
+	const struct wire_packet wire = wire_packet_read(packet);
+	const bool is_source = memcmp(&wire.ip.source, address, sizeof(*address)) == 0;
+
+	if (packet->event.direction != DFW_OUT)
+		return false;
+	switch (packet->event.reason) {
+	case DFW_REASON_SOURCE_ADDRESS:
+		return is_source;
+	case DFW_REASON_ARP_SPOOF:
+		return wire.arp_sender && addr_is_v4(address) &&
+		       memcmp(wire.arp_sender, address->bytes + 12, 4) == 0 &&
+		       memcmp(wire.arp_sender_mac, packet->event.mac, 6) == 0;
+	case DFW_REASON_ND_SPOOF:
+		if (wire.nd_target && wire.ip.icmp_type == ND_NEIGHBOR_ADVERT)
+			return memcmp(wire.nd_target, address, sizeof(*address)) == 0;
+		return is_source;
+	default:
+		return false;
+	}
+}
+
+void drop_log_excuse(struct drop_log *log, const char *vport, const struct dfw_addr *address,
+		     int64_t since_us)
+{
+	for (size_t i = 0; i < DROP_LOG_RECORDS; i++) {
+		struct drop_record *record = &log->file->records[i];
+
+		if (record->sequence && record->time_us >= since_us &&
+		    strncmp(record->vport, vport, sizeof(record->vport)) == 0 &&
+		    is_spoofing_of(&record->packet, address))
+			record->packet.event.reason = DFW_REASON_ADDRESS_PENDING;
+	}
+}
 
 int drop_describe(struct arena *arena, const struct drop_record *record, struct logged_drop *drop)
 {

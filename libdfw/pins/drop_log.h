@@ -45,6 +45,11 @@ void drop_log_close(struct drop_log *log);
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const char *name, const struct dfw_packet_event *packet, bool harmless);
 
+/* The vport has learned the address. Its recent drops for using it were no spoofing, and get the
+ * reason DFW_REASON_ADDRESS_PENDING. `since_us` is since 1970. */
+void drop_log_excuse(struct drop_log *log, const char *vport, const struct dfw_addr *address,
+		     int64_t since_us);
+
 /* Whether a guard or a limit has caused the drop, which a setting of the vport could prevent. */
 bool drop_is_by_setting(const struct dfw_event *event);
 

@@ -199,18 +199,24 @@ static int send_marked(const struct address_probe *probe, const struct probe_fra
 	return 0;
 }
 
-static int ask_arp(const struct address_probe *probe, const uint8_t mac[6], uint32_t mark)
+static int ask_arp(const struct address_probe *probe, const uint8_t mac[6], uint32_t sender,
+		   uint32_t mark)
 {
 	struct probe_frame frame = {};
-	int r;
 
-	put_arp(&frame, probe, mac, htonl(DFW_NEUTRAL_IP4));
-	r = send_marked(probe, &frame, mark);
-	if (r < 0 || !probe->probes)
-		return r;
-	frame = (struct probe_frame){};
-	put_arp(&frame, probe, mac, 0);
+	put_arp(&frame, probe, mac, sender);
 	return send_marked(probe, &frame, mark);
+}
+
+/* Builds a solicitation from the dummy address, on the VM's behalf. */
+static void put_neutral_solicitation(struct probe_frame *frame, const struct address_probe *probe)
+{
+	const uint64_t halves[2] = {htobe64(DFW_NEUTRAL_IP6_HIGH), htobe64(DFW_NEUTRAL_IP6_LOW)};
+	const struct dfw_addr group = solicited_group(&probe->address);
+	struct dfw_addr neutral;
+
+	memcpy(&neutral, halves, sizeof(neutral));
+	put_nd(frame, probe, probe->mac, ICMP6_SOLICITATION, &neutral, &group, probe->mac);
 }
 
 int ask_network(const struct address_probe *probe)
@@ -218,26 +224,30 @@ int ask_network(const struct address_probe *probe)
 	const struct dfw_addr nobody = {}, group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
 
-	if (addr_is_v4(&probe->address))
-		return ask_arp(probe, probe->mac, mark_from_vm(probe));
-	put_nd(&frame, probe, probe->mac, ICMP6_SOLICITATION, &nobody, &group, NULL);
+	if (addr_is_v4(&probe->address)) {
+		int r = ask_arp(probe, probe->mac, htonl(DFW_NEUTRAL_IP4), mark_from_vm(probe));
+
+		if (r < 0 || !probe->probes)
+			return r;
+		return ask_arp(probe, probe->mac, 0, mark_from_vm(probe));
+	}
+	if (probe->probes)
+		put_nd(&frame, probe, probe->mac, ICMP6_SOLICITATION, &nobody, &group, NULL);
+	else
+		put_neutral_solicitation(&frame, probe);
 	return send_marked(probe, &frame, mark_from_vm(probe));
 }
 
 int ask_station(const struct address_probe *probe, const uint8_t station[6])
 {
-	const uint64_t halves[2] = {htobe64(DFW_NEUTRAL_IP6_HIGH), htobe64(DFW_NEUTRAL_IP6_LOW)};
-	const struct dfw_addr group = solicited_group(&probe->address);
 	struct probe_frame frame = {};
-	struct dfw_addr neutral;
 
 	/* Use a dummy IPv6 source. The answer to the unspecified address, as in duplicate address
 	 * detection, would be multicast, which EVPN does not forward. */
-	memcpy(&neutral, halves, sizeof(neutral));
 	if (addr_is_v4(&probe->address))
 		put_arp(&frame, probe, probe->mac, 0);
 	else
-		put_nd(&frame, probe, probe->mac, ICMP6_SOLICITATION, &neutral, &group, probe->mac);
+		put_neutral_solicitation(&frame, probe);
 	memcpy(frame.bytes, station, 6);
 	return send_marked(probe, &frame, mark_from_vm(probe));
 }
@@ -268,9 +278,23 @@ int ask_vm(const struct address_probe *probe)
 	if (r < 0)
 		return r;
 	if (addr_is_v4(&probe->address))
-		return ask_arp(probe, mac, mark_to_vm(probe));
+		return ask_arp(probe, mac, htonl(DFW_NEUTRAL_IP4), mark_to_vm(probe));
 	from = addr_of_mac(mac);
 	put_nd(&frame, probe, mac, ICMP6_SOLICITATION, &from, &group, mac);
+	return send_marked(probe, &frame, mark_to_vm(probe));
+}
+
+int ask_vm_by_probe(const struct address_probe *probe, bool has_answered)
+{
+	struct probe_frame frame = {};
+	uint8_t mac[6];
+	int r = find_host_mac(probe, mac);
+
+	if (r < 0)
+		return r;
+	put_arp(&frame, probe, has_answered ? mac : probe->mac, 0);
+	memcpy(frame.bytes, probe->mac, 6);
+	memcpy(frame.bytes + 6, mac, 6);
 	return send_marked(probe, &frame, mark_to_vm(probe));
 }
 

@@ -12,9 +12,9 @@
  * owner.
  *
  * IPv4 requests come from the dummy address 192.0.0.8 (DFW_NEUTRAL_IP4). Hosts without a route to
- * it do not answer, whereas every host answers an ARP probe, from 0.0.0.0. But probes must be rare:
- * dhcpcd 9 treats a second broadcast probe within ten seconds as a conflict, and gives up its
- * address. */
+ * it do not answer, whereas every host answers an ARP probe, from 0.0.0.0, and no proxy does. But a
+ * host that is probing takes another station's probe for a conflict (RFC 5227 2.1.1), and so does
+ * dhcpcd 9 a second broadcast probe within ten seconds. */
 
 struct address_probe {
 	bool reversed;	  /* the device is a macvtap */
@@ -22,7 +22,7 @@ struct address_probe {
 	uint16_t vlan;	  /* 0: untagged */
 	uint8_t mac[6];	  /* the VM's MAC */
 	struct dfw_addr address;
-	bool probes; /* also send a probe from the unspecified address */
+	bool probes; /* ask_network() may send a probe, from the unspecified address */
 };
 
 /* All return 0 or a negative errno. 0 means that the frame was sent, not that it arrived. */
@@ -35,6 +35,10 @@ int ask_network(const struct address_probe *probe);
 int ask_station(const struct address_probe *probe, const uint8_t station[6]);
 /* Asks the VM whether it has the address. */
 int ask_vm(const struct address_probe *probe);
+/* Likewise for IPv4, by a unicast probe. It names the VM's own MAC as its sender, so that it is no
+ * conflict. Some systems ignore such a probe: if the VM `has_answered` ask_vm(), it is not probing,
+ * and the host's MAC is named. */
+int ask_vm_by_probe(const struct address_probe *probe, bool has_answered);
 /* Announces the address on the VM's behalf. */
 int ask_announce(const struct address_probe *probe);
 /* Announces the VM's MAC to the switches by RARP, as QEMU does. The address is not used. */

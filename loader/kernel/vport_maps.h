@@ -13,23 +13,33 @@
 #include "libdfw/model/vports/vport.h"
 #include "common/base/util.h"
 
-/* The state of an IP address that a vport has learned. dfwd asks the VM by ARP or neighbour
- * discovery whether it still has the address. Times are CLOCK_MONOTONIC. */
+/* The evidence about an IP address of a vport that learns, see loader/learn/holdings.h. Times are
+ * CLOCK_MONOTONIC, and 0 means never. */
 struct kept_address {
 	struct dfw_addr address;
-	uint64_t learned_ns; /* when the vport has got it; 0: unknown */
-	uint64_t kept_ns;    /* when the VM last confirmed the address */
-	uint64_t asked_ns;   /* when the VM was last asked */
-	/* Since when the address is in doubt. Unless the VM answers soon, it loses the address. 0:
-	 * no doubt. */
-	uint64_t unconfirmed_ns;
-	uint64_t given_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
-	uint16_t vlan;	   /* where the VM has it; during a search: the VLAN that was asked last */
-	/* how often all VLANs of a trunk were searched for it; the limit once `vlan` is known */
+	uint64_t learned_ns;
+	uint64_t leased_ns; /* when a DHCP server assigned it; 0 once the VM has used it */
+
+	uint64_t kept_ns;      /* when the VM last answered for it */
+	uint64_t back_ns;      /* when the VM last answered after a silence */
+	uint64_t silent_ns;    /* since when the VM is silent; 0: it is not */
+	uint64_t concluded_ns; /* when a round of questions last ended in silence */
+	uint64_t asked_ns;     /* when the VM was last asked */
+	uint64_t due_ns;       /* when the next round begins; 0: none is planned */
+	uint8_t questions;     /* those of the running round */
+	uint8_t mac[6];	       /* the MAC from which the VM has it, if known */
+
+	uint64_t wanted_ns;	 /* when another station last claimed it, or probed for it */
+	uint64_t remote_ns;	 /* since when another host's vport has it, too */
+	uint64_t rival_since_ns; /* the first and the latest evidence that `rival` holds it, too */
+	uint64_t rival_ns;
+	uint8_t rival[6];
+
+	uint16_t vlan;	      /* where the VM has it */
+	uint16_t search_vlan; /* the VLAN of a trunk on which it was last searched for */
+	/* how often all VLANs were searched; the limit once `vlan` is known */
 	uint8_t searches;
-	bool ended;	/* the VM has not answered for too long */
-	bool contested; /* another host's vport has it, too */
-	bool overruled; /* the address is assigned to a vport of another host */
+	const char *ending; /* why the address must end, or NULL */
 };
 
 #define LOOKUP_RESOLVERS 4
@@ -112,6 +122,9 @@ struct vport {
 	uint64_t refused_ns;
 	uint32_t refusals_suppressed; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
+	bool is_unsettled;   /* one of them is pending, or is being asked for */
+	uint64_t crowded_ns; /* when it last had no room for a further address */
+	uint64_t seeks_ns;   /* when dfwd last looked at the destination of one of its drops */
 	/* dfwd looks once in the host's neighbour tables for the addresses of a VM that was already
 	 * running. `discoveries`: that search is in progress. `discovered`: it has been started,
 	 * and is not repeated. */

@@ -12,7 +12,13 @@
 #include "loader/realise/realised.h"
 
 /* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
- * invariants; bpf/guard/claim.h is the datapath's part.
+ * table of states and evidence; bpf/guard/claim.h is the datapath's part.
+ *
+ *	seek.c		unknown addresses that somebody calls
+ *	learn.c		claimed addresses
+ *	holdings.c	learned addresses: leased, answered, asked or silent
+ *	refusals.c	refused and contested addresses
+ *	questions.c	the questions to VMs and to the network
  *
  * When the datapath reports that a VM uses or probes for a new address, dfwd records a claim. It
  * waits until other owners of the address have had time to answer an ARP or ND query. Each MAC
@@ -22,6 +28,15 @@
 #define LEARN_CLAIMS   1024
 #define LEARN_STATIONS 4
 
+/* The state of a learned address. The later a state is listed, the less it yields to a claim. */
+enum holding_state {
+	HOLDING_NONE, /* no vport has learned the address */
+	HOLDING_SILENT,
+	HOLDING_ASKED,
+	HOLDING_LEASED,
+	HOLDING_ANSWERED,
+};
+
 struct claim {
 	uint32_t slot;
 	uint16_t vlan;
@@ -30,15 +45,27 @@ struct claim {
 	/* How the VM has claimed the address: enum dfw_claim. DFW_CLAIM_SENT: it has not, and is
 	 * asked for it when the claim is due. */
 	uint8_t what;
-	bool kept;	       /* another vport has learned the address, and still answers for it */
-	bool leased;	       /* that vport has just got it by DHCP, and was not asked */
-	bool has_learner;      /* another vport had learned it when the claim was made */
-	bool sibling_answered; /* an answer has come from another NIC of the same VM */
-	bool checking;	       /* the MACs in the replies are being verified by unicast */
-	bool taken;	       /* another machine has the address, or too many have replied */
+	bool is_retry; /* the VM has only answered that it still uses a refused address */
+	bool is_used;  /* the VM has shown that it holds the address */
+	enum holding_state learner; /* its state at the other vports of this host */
+	uint8_t questions;	    /* how often the network was asked */
+	bool sibling_answered;	    /* an answer has come from another NIC of the same VM */
+	bool checking;		    /* the MACs in the replies are being verified by unicast */
+	bool taken;		    /* another machine has the address, or too many have replied */
 	uint8_t nr_stations;
 	uint8_t stations[LEARN_STATIONS][6]; /* MACs from replies; a verified owner is first */
+	uint64_t begun_ns;
 	uint64_t due_ns;
+};
+
+struct claim_decision {
+	enum claim_outcome outcome;
+	/* the other vport or the machine outside that has or had the address, or "" */
+	char owner[DFW_VPORT_NAME_LEN];
+	bool owner_has_learned;
+	bool owner_is_sibling;
+	bool is_reserved;
+	bool is_defended; /* its holder has answered for it */
 };
 
 /* An address that dfwd has recently asked for by ARP or ND, or has moved to another vport. */
@@ -46,9 +73,7 @@ struct recent_address {
 	uint64_t probed_ns;   /* when a probe was last sent */
 	uint64_t answered_ns; /* when an answer last named `station` */
 	uint8_t station[6];
-	uint64_t retried_ns; /* when a refused claim last got a second try */
-	uint64_t sent_ns;    /* when the VM in `sent_slot` last sent from it unasked */
-	uint32_t sent_slot;
+	uint64_t sought_ns; /* when the VMs were last asked, since somebody has called it */
 	uint64_t first_move_ns;
 	uint64_t held_until_ns; /* it has moved too often, and stays until then */
 	uint32_t nr_moves;	/* moves between vports since `first_move_ns` */
@@ -65,20 +90,28 @@ struct learn {
 	DICT_OF(struct recent_address) recent;
 	struct claim claims[LEARN_CLAIMS]; /* one per vport and address */
 	size_t nr;
+	LIST_OF(struct refusal) refusals;
+	struct {
+		uint64_t bucket_ns; /* token bucket of the questions to VMs */
+		LIST_OF(struct space_address) unsent;
+		uint64_t send_ns; /* when the other hosts may be asked again */
+	} seek;
 	uint64_t wait_ns; /* after a failed table update, learning pauses until this time */
 	uint64_t tick_ns;
-	uint64_t review_ns; /* when the learned addresses were last reviewed */
-	bool is_unsettled;  /* one of them is pending or in doubt */
-	uint32_t revision;  /* the active one at the last tick */
+	uint64_t compared_ns; /* when the learned addresses were last compared with other hosts' */
+	uint32_t revision;    /* the active one at that time */
 };
 
-/* Records a DFW_EVENT_ADDRESS. Drops it if there are too many claims; the VM will repeat it. */
+/* Takes a DFW_EVENT_ADDRESS, or the event of a dropped packet. Ignores a claim if there are too
+ * many; the VM will repeat it. */
 void learn_note(struct learn *learn, const struct dfw_event *event);
 /* Drops the claims and probes of a removed vport, which the next one in its slot would inherit. */
 void learn_forget(struct learn *learn, uint32_t slot);
+/* Frees all memory. */
+void learn_close(struct learn *learn);
 
-/* Decides the due claims, and reports each outcome to subscribers and the log. Once a second it
- * also asks VMs about their learned addresses, ends unanswered ones, and returns true. */
+/* Asks the due questions, decides the due claims, and reports each outcome to subscribers and the
+ * log. Returns true once a second. */
 bool learn_tick(struct learn *learn);
 
 /* Asks the vport's VM whether it has the address. If so, the vport learns it. */

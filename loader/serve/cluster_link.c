@@ -10,6 +10,7 @@
 #include "loader/change/devices.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
+#include "loader/learn/seek.h"
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
 #include "common/base/log.h"
@@ -195,6 +196,15 @@ static void tell_audited(struct dfwd *d)
 	audit_backlog_drop(&d->cluster.audited, SIZE_MAX);
 }
 
+static void tell_sought(struct dfwd *d)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct sought_addresses sought = seek_take_unsent(&d->learn, &arena);
+
+	if (sought.addresses.nr && d->cluster.link.fd >= 0)
+		send_notice(d, &operation_link_sought, &sought, NULL, 0);
+}
+
 void cluster_link_turn(struct dfwd *d)
 {
 	struct vports *vports = &d->vports;
@@ -212,6 +222,7 @@ void cluster_link_turn(struct dfwd *d)
 	d->editor.quarantines.untold = false;
 	if (d->cluster.link.fd >= 0 && d->cluster.audited.batch.entries.nr)
 		tell_audited(d);
+	tell_sought(d);
 	slot_set_foreach (&vports->news.unsent, slot)
 		slot_set_put(&d->cluster.held, slot, true);
 	/* dfwsyncd gets all vports anyway when it reconnects. */

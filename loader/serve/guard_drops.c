@@ -16,6 +16,7 @@
 #include "loader/serve/flow_usage.h"
 #include "loader/state/instance.h"
 #include "loader/state/listener.h"
+#include "loader/state/sibling_ring.h"
 
 #define MAX_DROPS  8 /* of each vport */
 #define RECENT_S   3600
@@ -73,13 +74,9 @@ static bool was_learned_since(const struct judged_drop *drop, const struct dfw_a
 /* Whether another NIC of the VM has the address. Linux answers ARP for it on all of them. */
 static bool is_of_sibling(const struct judged_drop *drop, const struct dfw_addr *address)
 {
-	const struct vport *other = drop->vport;
-
-	for (int i = 0; i < DFW_MAX_SIBLINGS && other && other->config.next_sibling; i++) {
-		other = drop->vports->slots[other->config.next_sibling - 1];
-		if (other && spec_has(other->spec, address))
+	EACH_SIBLING (drop->vports, drop->vport, sibling)
+		if (spec_has(sibling->spec, address))
 			return true;
-	}
 	return false;
 }
 

@@ -11,6 +11,7 @@
 #include "common/base/file.h"
 #include "loader/change/covered_vports.h"
 #include "loader/host/lockout.h"
+#include "loader/learn/refusals.h"
 #include "loader/outside/machines.h"
 #include "loader/change/moves.h"
 #include "loader/change/vms.h"
@@ -228,6 +229,9 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.overridden = vm_notices_overridden(d->instance.db, arena),
 		.missed = vm_notices_missed(d->instance.db, arena),
 		.without_address = list_without_address(d, arena),
+		.address_conflicts = refusals_conflicts(&d->learn, arena),
+		.refused_addresses = refusals_lasting(&d->learn, arena),
+		.surplus_addresses = refusals_surplus(&d->learn, arena),
 		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),

@@ -14,8 +14,11 @@
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/wire.h"
+#include "common/base/clock.h"
+#include "loader/state/events.h"
 #include "loader/state/instance.h"
 #include "loader/state/listener.h"
+#include "loader/state/sibling_ring.h"
 #include "common/base/log.h"
 #include "libdfw/model/vports/remote_list.h"
 #include "loader/state/vports.h"
@@ -25,6 +28,7 @@
 #define ETHERTYPE_RARP	     0x8035
 #define MLD2_LISTENER_REPORT 143
 #define DHCP6_SERVER_PORT    547
+#define LEARNING_US	     3000000 /* the longest that learning takes, in a failover */
 
 enum start_up_kind {
 	START_UP_OTHER,
@@ -246,6 +250,25 @@ static void take_drop(void *watchdog, const struct event_view *view)
 			     view->packet, is_harmless(watchdog, view->packet));
 }
 
+/* Linux answers for a new address on all NICs of its VM. */
+static void take_learned(void *part, char topic, const struct event_record *event)
+{
+	const struct vports *vports = ((const struct drop_recorder *)part)->vports;
+	const int64_t since_us = event_time_us(monotonic_ns()) - LEARNING_US;
+	const struct vport *vport;
+	struct dfw_addr address;
+
+	if (!drops || topic != EVENT_TOPIC_ADDRESS ||
+	    (event->outcome != OUTCOME_LEARNED && event->outcome != OUTCOME_MOVED))
+		return;
+	vport = vports_find(vports, event->head.vport);
+	if (!vport || addr_parse(event->address, &address) < 0)
+		return;
+	drop_log_excuse(drops, vport->spec->name, &address, since_us);
+	EACH_SIBLING (vports, vport, sibling)
+		drop_log_excuse(drops, sibling->spec->name, &address, since_us);
+}
+
 static void close_drops(void *watchdog)
 {
 	(void)watchdog;
@@ -257,5 +280,6 @@ const struct listener listener_drop_log = {
 	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
 	.open = open_drops,
 	.take = take_drop,
+	.take_own = take_learned,
 	.close = close_drops,
 };

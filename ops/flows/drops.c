@@ -165,6 +165,18 @@ static struct event_merge merge_drops(const struct dfw_context *context, struct 
 	return merge;
 }
 
+/* The source of an ARP packet is the address that it claims. */
+static struct flow_names names_of_drop(struct naming *naming, const struct logged_drop *drop)
+{
+	const struct event_packet *packet = &drop->packet;
+	struct flow_names names =
+		naming_tuple(naming, drop->head.vport, packet->vlan, &packet->tuple);
+
+	if (packet->arp_sender)
+		names.src_name = naming_address(naming, packet->arp_sender);
+	return names;
+}
+
 /* Lists the newest drops of all hosts, the oldest of them first. */
 static int list_drops(const struct dfw_context *context, struct arena *arena,
 		      const struct drops_arguments *arguments, struct logged_drop_list *result)
@@ -192,8 +204,7 @@ static int list_drops(const struct dfw_context *context, struct arena *arena,
 		struct logged_drop named = *drop;
 
 		if (!arguments->numeric || arguments->advice)
-			named.packet.names = naming_tuple(&naming, drop->head.vport,
-							  drop->packet.vlan, &drop->packet.tuple);
+			named.packet.names = names_of_drop(&naming, drop);
 		if (!arguments->numeric)
 			record_copy(flow_names, arena, &drop->packet.names, &named.packet.names);
 		if (arguments->advice)

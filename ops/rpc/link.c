@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the operations on the link between dfwd and dfwsyncd. */
 #include "ops/vports/quarantine.h"
+#include "ops/vports/sought_addresses.h"
 #include "ops/rpc/link.h"
 
 RECORD_DEFINE(dfwd_hello, DFWD_HELLO_FIELDS);
@@ -39,6 +40,7 @@ RECORD_DEFINE(recovery_summary, RECOVERY_SUMMARY_FIELDS);
 LINK_OPERATION(link_hello, "link-hello", IN_DFWSYNCD);
 LINK_OPERATION(link_vports, "link-vports", IN_DFWSYNCD);
 LINK_OPERATION(link_audited, "link-audited", IN_DFWSYNCD);
+LINK_OPERATION(link_sought, "link-sought", IN_DFWSYNCD);
 LINK_OPERATION(link_policy_check, "link-policy-check", IN_DFWD);
 LINK_OPERATION(link_policy_prepare, "link-policy-prepare", IN_DFWD);
 LINK_OPERATION(link_policy_flip, "link-policy-flip", IN_DFWD);

@@ -74,6 +74,15 @@
 	X(NO_ADDRESS, "no-address", false, \
 	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
 	  "with learn-addresses, it is enough that the VM uses it") \
+	X(ADDRESS_CONFLICT, "address-conflict", true, \
+	  "change the address in the VM or in the other machine; if that is another NIC of the " \
+	  "VM, give its vport the same --vm") \
+	X(ADDRESS_REFUSED, "address-refused", false, \
+	  "change the address in one of the two machines; give it to both by --shared-ip if they " \
+	  "share it, or put them into separate networks") \
+	X(ADDRESS_LIMIT, "address-limit", false, \
+	  "raise `max-learned` in its profile, or give it a prefix by `dfwctl vport set VPORT " \
+	  "--ip +PREFIX`") \
 	X(NOT_LEARNING, "not-learning", false, \
 	  "run `dfwctl vport set VPORT --learn`; to keep it as it is, give it a profile with " \
 	  "`learn-addresses off`") \

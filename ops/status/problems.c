@@ -256,6 +256,12 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_NO_ADDRESS,
 			    "it has no known address, so rule %s does not match it as a peer",
 			    one->value);
+	list_for_each (one, &dfwd->address_conflicts)
+		add_problem(about(at, one->key), PROBLEM_ADDRESS_CONFLICT, "%s", one->value);
+	list_for_each (one, &dfwd->refused_addresses)
+		add_problem(about(at, one->key), PROBLEM_ADDRESS_REFUSED, "%s", one->value);
+	list_for_each (one, &dfwd->surplus_addresses)
+		add_problem(about(at, one->key), PROBLEM_ADDRESS_LIMIT, "%s", one->value);
 	list_for_each (name, &dfwd->not_learning)
 		add_problem(
 			about(at, *name), PROBLEM_NOT_LEARNING,
@@ -518,6 +524,12 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 
 /* ---- The reports of other hosts -------------------------------------------------------------- */
 
+bool problem_is_urgent(enum problem problem)
+{
+	return problem_kinds[problem].is_error || problem == PROBLEM_ADDRESS_REFUSED ||
+	       problem == PROBLEM_ADDRESS_LIMIT;
+}
+
 struct reported_problem_list problems_report(struct arena *arena,
 					     const struct found_problem_list *problems,
 					     bool warnings)
@@ -528,7 +540,7 @@ struct reported_problem_list problems_report(struct arena *arena,
 	list_for_each (problem, problems) {
 		const struct problem_kind *kind = &problem_kinds[problem->name];
 
-		if (!warnings && !kind->is_error)
+		if (!warnings && !problem_is_urgent(problem->name))
 			continue;
 		if (++counts[problem->name] <= REPORTED_MAX)
 			*list_push(arena, &report) = (struct reported_problem){

@@ -132,6 +132,12 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",       \
 	  .omit_empty = true)                                                                      \
+	F(string_map, address_conflicts, VIEWER,                                                   \
+	  "by vport: the learned addresses that another machine uses too", .omit_empty = true)     \
+	F(string_map, refused_addresses, VIEWER, "by vport: the addresses that its VM is refused", \
+	  .omit_empty = true)                                                                      \
+	F(string_map, surplus_addresses, VIEWER,                                                   \
+	  "by vport: the addresses of its VM for which it has no room", .omit_empty = true)        \
 	F(string_list, not_learning, VIEWER,                                                       \
 	  "vports without an address that release 0.6 has made, and that do not learn",            \
 	  .omit_empty = true)                                                                      \

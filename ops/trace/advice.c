@@ -249,6 +249,18 @@ static const char *fill_in(struct arena *arena, const char *advice, const struct
 	return memory_stream_close(&stream, arena);
 }
 
+/* Whether a VM has used an address that another vport has. */
+static bool uses_address_of_other(const struct logged_drop *drop, uint32_t reason)
+{
+	const char *holder = drop->packet.names.src_name;
+
+	if (!holder || streq(holder, drop->head.vport) ||
+	    !event_packet_goes(&drop->packet, DFW_OUT))
+		return false;
+	return reason == DFW_REASON_SOURCE_ADDRESS || reason == DFW_REASON_ARP_SPOOF ||
+	       reason == DFW_REASON_ND_SPOOF;
+}
+
 const char *drop_advice(struct arena *arena, struct naming *naming, const struct logged_drop *drop,
 			const char *host_name)
 {
@@ -258,6 +270,11 @@ const char *drop_advice(struct arena *arena, struct naming *naming, const struct
 	const uint32_t reason = examine_drop(arena, drop, &seen);
 	const char *advice = reason_texts[reason].advice;
 
+	if (uses_address_of_other(drop, reason))
+		return arena_printf(arena,
+				    "%s belongs to %s: change the address in one of the two; a "
+				    "router needs a profile with guard-address off",
+				    seen.address, drop->packet.names.src_name);
 	seen.rule = advised_rule(arena, naming, drop, host_name);
 	if (reason == DFW_REASON_DEFAULT && continues_flow(&drop->packet))
 		advice = "no rule allows the packet's connection: open it again, and follow the "

@@ -21,7 +21,7 @@ static bool v6;
 static uint16_t vlan;	   /* the VLAN of all machines' frames */
 static bool has[10][256];  /* by machine and address: it answers for the address */
 static int announced[256]; /* by address: dfwd's announcements to the network */
-static int asked[256];	   /* by address: dfwd's queries to any VM */
+static int asked[256];	   /* by address: dfwd's queries to vm1 */
 static struct frame unanswered[256];
 static size_t nr_unanswered;
 
@@ -133,7 +133,8 @@ static void deliver(const struct frame *frame)
 			ask_wire(sender, &query);
 		return;
 	}
-	asked[query.address]++;
+	if (sender == (int)host->taps[1])
+		asked[query.address]++;
 	for (int vm = 1; vm <= TAPS; vm++)
 		if ((int)host->taps[vm] == sender && has[vm][query.address])
 			passes(vm, false, reply(using(vm, query.address), query.from));
@@ -378,6 +379,26 @@ static void test_limits(void)
 		CHECK(!takes(1, 113));
 		live(4000);
 		CHECK(!owns(1, 111) && owns(1, 112) && takes(1, 113));
+	}
+	TEST("too many addresses cost only the surplus, also in a flood, and `status` says so")
+	{
+		begin("max-learned 28", "");
+		for (int address = 10; address < 38; address++) {
+			has[1][address] = true;
+			passes(1, false, reply(using(1, address), everyone));
+			live(100);
+		}
+		live(500);
+		CHECK(has_logged("learned address 10.77.0.37"));
+		has[1][40] = has[1][41] = true;
+		for (int turn = 0; turn < 120; turn++) {
+			for (int packet = 0; packet < 4; packet++)
+				CHECK(!passes_between(1, 40 + packet, true));
+			live(50);
+		}
+		CHECK(!has_logged("has ended"));
+		CHECK(sends(1, 10));
+		CHECK(shows("status", "has learned 28 addresses, and has no room"));
 	}
 	TEST("an address ends after `learned-seconds` without an answer, and not before")
 	{

@@ -1,0 +1,68 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_QUESTIONS_H
+#define DFW_LOADER_QUESTIONS_H
+
+/* Asks VMs and the network who holds an address. The datapath notes the answers in the map
+ * `probes`. There a question to a VM (DFW_PROBE_TO_VM) is DFW_PROBE_OPEN, then DFW_PROBE_CHECKING
+ * after an answer that a proxy could give, and DFW_PROBE_ANSWERED once the VM has shown that it
+ * holds the address. */
+
+#include "common/base/clock.h"
+#include "loader/kernel/ask.h"
+#include "loader/learn/learn.h"
+#include "loader/state/sibling_ring.h"
+
+#define QUESTIONS   3 /* so many in a row without an answer are silence */
+#define QUESTION_NS (SECOND_NS * 15 / 100)
+/* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
+#define PROBING_NS (15 * SECOND_NS)
+#define MOVES_NS   (180 * SECOND_NS) /* how long the moves of an address are counted */
+
+static inline bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
+{
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+/* Pairs the address with the address space of this VLAN of the vport. */
+static inline struct space_address address_on(const struct vport *vport, uint16_t vlan,
+					      const struct dfw_addr *address)
+{
+	return (struct space_address){*address, dfw_space_of(&vport->config.spaces, vlan)};
+}
+
+/* Whether the MAC is that of a sibling. Linux answers ARP for each of its addresses on all NICs, so
+ * such an answer does not come from another holder. */
+bool question_is_sibling_mac(const struct learn *learn, const struct vport *vport,
+			     const uint8_t mac[6]);
+
+/* Sets the DFW_PROBE_* state of a question. `kind` is DFW_PROBE_OF_VM or DFW_PROBE_TO_VM. */
+void question_set(const struct learn *learn, uint32_t slot, const struct dfw_addr *address,
+		  uint32_t kind, uint64_t state);
+/* Returns that state, or 0 if the map has none. */
+uint64_t question_state(const struct learn *learn, uint32_t slot, const struct dfw_addr *address,
+			uint32_t kind);
+/* Removes all questions of the slot. */
+void question_forget_all(const struct learn *learn, uint32_t slot);
+
+/* Finds or creates the record of the address. */
+struct recent_address *question_recent(struct learn *learn, struct space_address address);
+/* Removes the records that have expired. */
+void question_sweep_recent(struct learn *learn);
+
+/* Describes an ARP or ND query. `mac` is the VM's, and may be NULL for a query to the VM itself. */
+struct address_probe question_probe(const struct vport *vport, const struct dfw_addr *address,
+				    uint16_t vlan, const uint8_t *mac);
+/* Asks the VM by an ordinary request, which a guest with rp_filter may ignore. */
+void question_ask_plainly(const struct learn *learn, const struct vport *vport,
+			  const struct dfw_addr *address, uint16_t vlan);
+/* Asks the VM in every way that cannot look like a duplicate. `mac` is one that the VM has used,
+ * or NULL. */
+void question_ask_vm(const struct learn *learn, const struct vport *vport,
+		     const struct dfw_addr *address, uint16_t vlan, const uint8_t *mac);
+/* The VM has answered as a proxy could, in this event. Asks it for proof. */
+void question_ask_for_proof(const struct learn *learn, const struct vport *vport,
+			    const struct dfw_event *event);
+/* Asks the network on the VM's behalf. */
+void question_ask_network(const struct vport *vport, const struct address_probe *probe);
+
+#endif

@@ -1,0 +1,334 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Remembers the addresses that running VMs are refused, and describes them for `status`. */
+#include "common/base/addr.h"
+#include "common/base/json.h"
+#include "libdfw/model/vports/claims.h"
+#include "libdfw/model/vports/machines.h"
+#include "loader/learn/holdings.h"
+#include "loader/learn/questions.h"
+#include "loader/learn/refusals.h"
+
+#define FAILOVER_NS   (2 * SECOND_NS) /* how long the previous master may still hold an address */
+#define PROBLEM_NS    (3 * SECOND_NS) /* from then on a refusal is a problem */
+#define EAGER_NS      (SECOND_NS / 4) /* the interval of questions until then */
+#define PATIENT_NS    SECOND_NS	      /* and afterwards */
+#define REFUSALS_EACH DFW_VPORT_ADDRESSES /* of one vport */
+#define SURPLUS_EACH  8			  /* those of them that may be for lack of room */
+#define LISTED_EACH   4			  /* the conflicts of one vport that `status` describes */
+
+struct refusal {
+	struct claim claim; /* the latest */
+	struct claim_decision decision;
+	uint8_t mac[6];	   /* from which the VM has first claimed it */
+	uint64_t mac_ns;   /* when that was */
+	uint64_t first_ns; /* the first and the latest evidence that the VM holds it */
+	uint64_t used_ns;
+	uint64_t due_ns;   /* when the VM is asked again */
+	uint8_t questions; /* since its last answer */
+	bool is_contested;
+};
+
+static struct refusal *find_refusal(const struct learn *learn, uint32_t slot,
+				    const struct dfw_addr *address)
+{
+	list_for_each (refusal, &learn->refusals)
+		if (refusal->claim.slot == slot && same_address(&refusal->claim.address, address))
+			return refusal;
+	return NULL;
+}
+
+bool refusals_have(const struct learn *learn, uint32_t slot, const struct dfw_addr *address)
+{
+	return find_refusal(learn, slot, address);
+}
+
+static bool is_problem(const struct refusal *refusal)
+{
+	return refusal->used_ns - refusal->first_ns >= PROBLEM_NS;
+}
+
+/* Returns NULL if the vport has too many refusals. */
+static struct refusal *new_refusal(struct learn *learn, const struct claim *claim, bool is_surplus)
+{
+	struct refusal *refusal;
+	size_t nr = 0;
+
+	list_for_each (other, &learn->refusals)
+		if (other->claim.slot == claim->slot)
+			nr++;
+	if (nr >= (is_surplus ? SURPLUS_EACH : REFUSALS_EACH))
+		return NULL;
+	refusal = list_push(NULL, &learn->refusals);
+	refusal->first_ns = refusal->used_ns = refusal->mac_ns = claim->begun_ns;
+	memcpy(refusal->mac, claim->mac, sizeof(refusal->mac));
+	return refusal;
+}
+
+bool refusals_add(struct learn *learn, const struct claim *claim,
+		  const struct claim_decision *decision)
+{
+	struct refusal *refusal = find_refusal(learn, claim->slot, &claim->address);
+	const bool is_news =
+		!refusal || !claim->is_retry || refusal->decision.outcome != decision->outcome;
+
+	if (!refusal)
+		refusal = new_refusal(learn, claim, decision->outcome == OUTCOME_LIMIT);
+	if (!refusal)
+		return true;
+	refusal->claim = *claim;
+	refusal->decision = *decision;
+	if (decision->is_defended && claim->begun_ns >= refusal->mac_ns + FAILOVER_NS)
+		refusal->is_contested = true;
+	if (!is_problem(refusal))
+		refusal->due_ns = 0;
+	return is_news;
+}
+
+/* Returns the holder if it is a vport of this host that still has the address, or NULL. */
+static struct vport *local_holder(const struct learn *learn, const struct refusal *refusal)
+{
+	struct vport *holder = vports_find(learn->vports, refusal->decision.owner);
+
+	if (holder && spec_has(holder->spec, &refusal->claim.address))
+		return holder;
+	return NULL;
+}
+
+/* Likewise for a vport of another host. */
+static const struct remote_vport *remote_holder(const struct learn *learn,
+						const struct refusal *refusal)
+{
+	const struct claim *claim = &refusal->claim;
+	const struct vport *vport = learn->vports->slots[claim->slot];
+	const uint64_t space = address_on(vport, claim->vlan, &claim->address).space;
+	struct claim_search search = {
+		.key = claim_of_prefix(space, &claim->address, DFW_ADDR_BITS)};
+	const struct remote_vport *other;
+
+	while ((other = claim_index_next(&learn->realised->remote.index, &search)))
+		if (search.found->bits == DFW_ADDR_BITS && other->liveness != LIVENESS_ENDED &&
+		    streq(json_text(other->json, "name"), refusal->decision.owner))
+			return other;
+	return NULL;
+}
+
+/* Lets the holder's host know that the address is still wanted. */
+static void remind_holder(struct learn *learn, const struct vport *vport,
+			  const struct refusal *refusal)
+{
+	const struct claim *claim = &refusal->claim;
+	const struct address_probe probe =
+		question_probe(vport, &claim->address, claim->vlan, claim->mac);
+	struct vport *holder = local_holder(learn, refusal);
+
+	if (holder)
+		holdings_challenge(holder, &claim->address, claim->vlan, monotonic_ns());
+	else
+		question_ask_network(vport, &probe);
+}
+
+bool refusals_uphold(struct learn *learn, const struct vport *vport, const struct dfw_event *event)
+{
+	struct refusal *refusal = find_refusal(learn, vport->slot, &event->key.local);
+
+	if (!refusal)
+		return false;
+	if (event->reason == DFW_CLAIM_USED || event->reason == DFW_CLAIM_KEPT) {
+		refusal->used_ns = monotonic_ns();
+		refusal->questions = 0;
+	}
+	/* A backup router may have answered from its own MAC. As master it has the virtual one. */
+	if (event->reason == DFW_CLAIM_USED &&
+	    memcmp(refusal->mac, event->mac, sizeof(refusal->mac)) != 0) {
+		memcpy(refusal->mac, event->mac, sizeof(refusal->mac));
+		refusal->mac_ns = monotonic_ns();
+		refusal->is_contested = false;
+	}
+	if (!refusal->is_contested ||
+	    (!local_holder(learn, refusal) && !remote_holder(learn, refusal)))
+		return false;
+	if (event->reason == DFW_CLAIM_KEPT && refusal->decision.owner_has_learned)
+		remind_holder(learn, vport, refusal);
+	return true;
+}
+
+/* Asks the VM when due. Returns false if the refusal is over. */
+static bool goes_on(struct learn *learn, struct refusal *refusal)
+{
+	const struct claim *claim = &refusal->claim;
+	const struct vport *vport = learn->vports->slots[claim->slot];
+	const uint64_t now = monotonic_ns();
+
+	if (!vport || spec_has(vport->spec, &claim->address))
+		return false;
+	if (now < refusal->due_ns)
+		return true;
+	if (refusal->questions == QUESTIONS)
+		return false;
+	refusal->questions++;
+	refusal->due_ns = now + (is_problem(refusal) ? PATIENT_NS : EAGER_NS);
+	question_ask_vm(learn, vport, &claim->address, claim->vlan, claim->mac);
+	return true;
+}
+
+void refusals_tick(struct learn *learn)
+{
+	size_t nr = 0;
+
+	list_for_each (refusal, &learn->refusals)
+		if (goes_on(learn, refusal))
+			learn->refusals.items[nr++] = *refusal;
+	learn->refusals.nr = nr;
+}
+
+void refusals_drop(struct learn *learn, uint32_t slot, const struct dfw_addr *address)
+{
+	size_t nr = 0;
+
+	list_for_each (refusal, &learn->refusals)
+		if (refusal->claim.slot != slot ||
+		    (address && !same_address(&refusal->claim.address, address)))
+			learn->refusals.items[nr++] = *refusal;
+	learn->refusals.nr = nr;
+}
+
+/* ---- Problems -------------------------------------------------------------------------------- */
+
+static const char *vm_name(const char *vm, const char *vport)
+{
+	if (vm && vm[0])
+		return vm;
+	return vport;
+}
+
+static const char *describe_holder(const struct learn *learn, struct arena *arena,
+				   const struct refusal *refusal)
+{
+	const char *owner = refusal->decision.owner;
+	const struct remote_vport *remote = remote_holder(learn, refusal);
+	const struct vport *local = vports_find(learn->vports, owner);
+	char mac[MAC_TEXT_LEN];
+
+	if (!owner[0])
+		return arena_printf(arena, "the machine with the MAC %s",
+				    mac_format(refusal->claim.stations[0], mac));
+	if (local && !spec_is_host(local->spec))
+		return arena_printf(arena, "VM %s", vm_name(local->spec->vm, owner));
+	if (remote && !remote->is_host)
+		return arena_printf(arena, "VM %s on host %s",
+				    vm_name(json_text(remote->json, "vm"), owner), remote->host);
+	return conflict_party(owner, arena);
+}
+
+static const char *describe_refusal(const struct learn *learn, struct arena *arena,
+				    const struct vport *vport, const struct refusal *refusal)
+{
+	const char *vm = vm_name(vport->spec->vm, vport->spec->name), *handover = "";
+	char address[ADDR_TEXT_LEN];
+
+	addr_format(&refusal->claim.address, address);
+	if (refusal->decision.is_reserved)
+		return arena_printf(arena,
+				    "VM %s is refused %s, which is in the group " POLICY_RESERVED
+				    ": change it, or run `dfwctl vport set %s --ip +%s`",
+				    vm, address, vport->spec->name, address);
+	if (refusal->decision.owner_has_learned)
+		handover = arena_printf(arena,
+					", or stop that and run `dfwctl vport set %s --forget %s`",
+					refusal->decision.owner, address);
+	return arena_printf(
+		arena, "VM %s is refused %s, which belongs to %s: change it in one of the two%s",
+		vm, address, describe_holder(learn, arena, refusal), handover);
+}
+
+static struct string_list list_refused(const struct learn *learn, struct arena *arena,
+				       const struct vport *vport)
+{
+	struct string_list texts = {};
+
+	list_for_each (refusal, &learn->refusals)
+		if (refusal->claim.slot == vport->slot && is_problem(refusal) &&
+		    refusal->decision.outcome != OUTCOME_LIMIT)
+			*list_push(arena, &texts) = describe_refusal(learn, arena, vport, refusal);
+	return texts;
+}
+
+static struct string_list list_rivals(struct arena *arena, const struct vport *vport)
+{
+	const struct vport_spec *spec = vport->spec;
+	char address[ADDR_TEXT_LEN], mac[MAC_TEXT_LEN];
+	struct string_list texts = {};
+
+	for (size_t i = 0; i < spec->nr_learned; i++) {
+		const uint8_t *rival = holdings_rival(vport, &spec->learned[i], PROBLEM_NS);
+
+		if (rival)
+			*list_push(arena, &texts) = arena_printf(
+				arena,
+				"the machine with the MAC %s uses %s too, and so has the tags of "
+				"VM %s: change it in one of the two",
+				mac_format(rival, mac), addr_format(&spec->learned[i], address),
+				vm_name(spec->vm, spec->name));
+	}
+	return texts;
+}
+
+static void add_texts(struct arena *arena, struct string_map *map, const struct vport *vport,
+		      struct string_list texts)
+{
+	if (texts.nr > LISTED_EACH) {
+		texts.items[LISTED_EACH] =
+			arena_printf(arena, "and %zu more", texts.nr - LISTED_EACH);
+		texts.nr = LISTED_EACH + 1;
+	}
+	if (texts.nr)
+		*list_push(arena, map) =
+			(struct string_entry){arena_strdup(arena, vport->spec->name),
+					      strings_joined(arena, &texts, "; ")};
+}
+
+struct string_map refusals_lasting(const struct learn *learn, struct arena *arena)
+{
+	struct string_map map = {};
+
+	for (size_t i = 0; i < learn->vports->nr; i++) {
+		const struct vport *vport = learn->vports->list[i];
+
+		add_texts(arena, &map, vport, list_refused(learn, arena, vport));
+	}
+	return map;
+}
+
+struct string_map refusals_conflicts(const struct learn *learn, struct arena *arena)
+{
+	struct string_map map = {};
+
+	for (size_t i = 0; i < learn->vports->nr; i++) {
+		const struct vport *vport = learn->vports->list[i];
+
+		add_texts(arena, &map, vport, list_rivals(arena, vport));
+	}
+	return map;
+}
+
+struct string_map refusals_surplus(const struct learn *learn, struct arena *arena)
+{
+	struct string_map surplus = {};
+	char address[ADDR_TEXT_LEN];
+
+	list_for_each (refusal, &learn->refusals) {
+		const struct vport *vport = learn->vports->slots[refusal->claim.slot];
+
+		if (!vport || refusal->decision.outcome != OUTCOME_LIMIT || !is_problem(refusal) ||
+		    string_map_get(&surplus, vport->spec->name))
+			continue;
+		*list_push(arena, &surplus) = (struct string_entry){
+			arena_strdup(arena, vport->spec->name),
+			arena_printf(arena,
+				     "it has learned %zu addresses, and has no room for others, "
+				     "such as %s: raise max-learned, or give it a prefix",
+				     vport->spec->nr_learned,
+				     addr_format(&refusal->claim.address, address))};
+	}
+	return surplus;
+}
