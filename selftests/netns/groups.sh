@@ -84,7 +84,10 @@ it "nested prefixes each count separately" nested
 both_ends() {
     local before
     before=$(rebuilds)
-    group add nets 10.77.0.0/24 && group del nets 10.77.0.0/24 && talks guest2 || return 1
+    # The address list changes by one store. The members of one address space are in the tables.
+    quietly group add nets 10.77.0.0/24 && quietly group del nets 10.77.0.0/24 &&
+        group add nets --network default 10.77.0.0/24 &&
+        group del nets --network default 10.77.0.0/24 && talks guest2 || return 1
     (($(rebuilds) > before)) || because "it got no new tables"
 }
 it "a change that packets could half see gets new tables: a nested prefix, at both ends" \
