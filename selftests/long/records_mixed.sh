@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # The records of VMs, while two nodes of Proxmox VE are upgraded from release 0.7.0, which has none.
+# A long list, an override and a quarantine are in place, and a connection to each host is busy.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
@@ -11,6 +12,7 @@ if [[ -z $OLD ]]; then
     OLD=$(build_of "$(release 0.7.0)" -O0) || { it "release 0.7.0 builds" false; exit 1; }
 fi
 
+CLASS= # the platform's value of that tag
 declare -A BUILDS=([a]=$OLD [b]=$OLD) FOLLOWER=()
 ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
 runs() { ctl_on "$@" >"$TMP/out" 2>&1 || because "on $*: $(cat "$TMP/out")"; }
@@ -29,7 +31,7 @@ upgrades() {
 file_of() { echo "$TMP/pve/nodes/$2/qemu-server/10$1.conf"; }
 defines() {
     printf '%s\n' "name: vm$1" "net0: virtio=${VM_MAC[$1]},bridge=br0" \
-        "ipconfig0: ip=${VM_IP[$1]}/24" "tags: env-${3:-prod}" >"$TMP/new" &&
+        "ipconfig0: ip=${VM_IP[$1]}/24" "tags: env-${3:-prod}${CLASS:+;class-$CLASS}" >"$TMP/new" &&
         mv "$TMP/new" "$(file_of "$@")"
 }
 starts() {
@@ -64,7 +66,8 @@ keeps() {
 # adopts NUMBER HOST: as in the tutorial, an operator tags the vport before the follower takes it
 adopts() {
     mkdir -p "$TMP/pve/nodes/$2/qemu-server" && vm_space "$1" && starts "$@" && defines "$@" &&
-        runs "$2" vport add "vm$1" --dev "tap10$1i0" --mac "${VM_MAC[$1]}" --tag role=web &&
+        runs "$2" vport add "vm$1" --dev "tap10$1i0" --mac "${VM_MAC[$1]}" \
+            --tag role=web,class=own &&
         saying follower "$2" --once --take-ownership && follows "$2" &&
         listen "${VM[$1]}" 7000 && listen "${VM[$1]}" 7001
 }
@@ -72,20 +75,29 @@ begin() {
     local INVITE=--operator
     cluster_hosts a b && rises a && rises b && cluster_init a && cluster_join a b &&
         cluster_whole && apply_on a --wait 60 <<END || return 1
-web: allow in service tcp 7000 applied-to tag role=web
-db: allow in service tcp 7001 applied-to tag role=db
+group partners { }
+web: allow in from partners service tcp 7000 applied-to tag role=web
+db: allow in from partners service tcp 7001 applied-to tag role=db
 END
-    adopts 1 a && adopts 2 b && serves 1 7000 && serves 2 7000 &&
-        lists a 1 '.tags["dfw-kept"]' && talk one "$WIRE" "${VM_IP[1]}" 7000
+    awk -v last="$WIRE_IP" 'BEGIN { for (i = 0; i < 20000; i += 2)
+        printf "100.%d.%d.0/24\n", 64 + i / 256, i % 256; print last }' >"$TMP/list"
+    runs a group add partners --file "$TMP/list" && adopts 1 a && adopts 2 b && serves 1 7000 &&
+        serves 2 7000 && CLASS=gold && keeps 1 a 7000 new &&
+        lists a 1 '.tags["dfw-kept"] and .tags.class == "own"' &&
+        vm_on a 3 --tag role=web && listen "${VM[3]}" 7000 && serves 3 7000 &&
+        runs a quarantine vm3 && talk one "$WIRE" "${VM_IP[1]}" 7000 &&
+        talk two "$WIRE" "${VM_IP[2]}" 7000
 }
 must "under 0.7.0, two followed guests have a tag of an operator" begin
 
 converts() {
-    upgrades a && talks one && keeps 1 a 7000 lab && runs a -j vm show vm1 &&
-        jq -e '.by_operator == {"tags.role": "web"}' "$TMP/out" >/dev/null &&
+    upgrades a && talks one && talks two && keeps 1 a 7000 lab && runs a -j vm show vm1 &&
+        jq -e '.by_operator == {"tags.role": "web", "tags.class": "own"}' "$TMP/out" >/dev/null &&
         runs a -j vport list --local && not grep -q dfw-kept "$TMP/out"
 }
 must "an upgrade makes the tag the operator's in the VM's record" converts
+warns() { says "VM vm1: tag class is own.*says $CLASS" ctl_on a status; }
+it "status then names the override, which 0.7.0 has kept in silence" warns
 sets() { runs "$1" vport set "vm$2" --tag "+role=$3"; }
 from_old() { sets b 1 db && keeps 1 a 7001 test; }
 it "the old host changes the record of a guest on the new one" from_old
@@ -98,8 +110,11 @@ must "both guests move to the new host with that tag" returns
 
 is_gone() { ctl_on "$1" -j vport list | jq -e 'all(.name != "vm1")' >/dev/null; }
 restores() {
-    upgrades b && ip -n "${VM[1]}" link del eth0 && rm "$(file_of 1 a)" &&
+    upgrades b && closed "$WIRE" "${VM_IP[3]}" 7000 && ip -n "${VM[1]}" link del eth0 && rm "$(file_of 1 a)" &&
         until_true 60 is_gone b && defines 1 b && starts 1 b &&
         until_true 60 lists b 1 '.held | not' && serves 1 7001
 }
 it "after the last upgrade, a deleted guest is restored on that host with its tag" restores
+
+releases() { runs b unquarantine vm3 && serves 3 7000; }
+it "the quarantine has lasted, until it is ended" releases
