@@ -5,7 +5,6 @@
 #include "common/base/addr.h"
 #include "common/encoding/record.h"
 #include "common/base/utf8.h"
-#include "common/encoding/json_fast.h"
 
 /* Defines the type `name`, which is converted by encode_CODEC() and decode_CODEC(). */
 #define SCALAR_DEFINE(name, codec, types, ...)                               \
@@ -149,7 +148,7 @@ static json_t *encode_string(const void *value)
 
 	if (!text)
 		return json_string("");
-	json = json_fast_string(text, strlen(text));
+	json = json_string(text);
 	if (!json)
 		return encode_repaired(text);
 	return json;

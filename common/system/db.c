@@ -11,7 +11,6 @@
 #include "common/base/dict.h"
 #include "common/base/file.h"
 #include "common/base/log.h"
-#include "common/encoding/json_fast.h"
 
 #define BUSY_TIMEOUT_MS 2000
 #define PAGE_BYTES	4096
@@ -422,8 +421,7 @@ int db_copy_blob(struct db_query *query, int column, void *to, size_t bytes)
 int db_record_value(struct db_query *query, int column, const struct value_type *type,
 		    struct arena *arena, void *value)
 {
-	const char *text = string_or(db_text(query, column), "");
-	_cleanup_json_ json_t *json = json_fast_load(text, strlen(text), JSON_DECODE_ANY);
+	_cleanup_json_ json_t *json = json_loads(db_text(query, column), JSON_DECODE_ANY, NULL);
 	int r;
 
 	if (!json) {

@@ -20,7 +20,6 @@
 #include "libdfw/control/envelope.h"
 #include "libdfw/control/follower_socket.h"
 #include "common/base/util.h"
-#include "common/encoding/json_fast.h"
 
 #define POLL_MS	       10  /* interval between attempts to connect */
 #define RECONNECT_MS   500 /* longest reconnect interval while the daemon is down */
@@ -362,7 +361,7 @@ static int receive_reply(const struct connection *to, json_t **reply)
 static int send_request(const struct connection *to, const json_t *request)
 {
 	size_t bytes;
-	_cleanup_free_ char *text = json_fast_dump(request, 0, &bytes);
+	_cleanup_free_ char *text = json_compact(request, &bytes);
 	_cleanup_free_ struct message_head *head = NULL;
 
 	if (bytes + sizeof(head->request) > CONTROL_MAX_BYTES)

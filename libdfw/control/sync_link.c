@@ -11,7 +11,6 @@
 #include "common/base/json.h"
 #include "libdfw/control/sync_link.h"
 #include "common/base/util.h"
-#include "common/encoding/json_fast.h"
 
 #define IN_MEMFD "+"
 
@@ -187,7 +186,7 @@ int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t 
 
 	if (link->fd < 0)
 		return -ENOTCONN;
-	text = json_fast_dump(owned, 0, &bytes);
+	text = json_compact(owned, &bytes);
 	if (!text)
 		return -ENOMEM;
 	if (bytes > SYNC_LINK_TEXT_MAX)
@@ -240,7 +239,7 @@ static json_t *read_memfd(int fd)
 	bytes = mmap(NULL, (size_t)stat.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 	if (bytes == MAP_FAILED)
 		return NULL;
-	json = json_fast_load(bytes, (size_t)stat.st_size, JSON_ALLOW_NUL);
+	json = json_loadb(bytes, (size_t)stat.st_size, JSON_ALLOW_NUL, NULL);
 	munmap(bytes, (size_t)stat.st_size);
 	return json;
 }

@@ -2,7 +2,6 @@
 /* Reads and writes the policy generations and the staged policy in state.db. */
 #include "libdfw/store/policies.h"
 #include "common/base/hash.h"
-#include "common/encoding/json_fast.h"
 
 #define REVISIONS_PER_PART 10
 
@@ -143,9 +142,8 @@ struct u64_map saved_starts_read(struct db *db, struct arena *arena)
 static int64_t detach_texts(struct db *db, struct policy_bundle *bundle)
 {
 	_cleanup_json_ json_t *json = record_encode(bundle_file_list, &bundle->files);
-	size_t bytes;
-	_cleanup_free_ char *files = json_fast_dump(json, 0, &bytes);
-	const uint64_t hash = hash_bytes(0, files, bytes);
+	_cleanup_free_ char *files = must_have(json_dumps(json, JSON_COMPACT));
+	const uint64_t hash = hash_bytes(0, files, strlen(files));
 	int64_t id;
 	int r;
 

@@ -15,7 +15,6 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"
-#include "common/encoding/json_fast.h"
 
 #define OBJECT_MAX   (16 << 20) /* the largest object that the core transfers */
 #define TIMEOUT_MS   10000	/* an apply waits this long for the previous one, and for dfwd */
@@ -524,8 +523,8 @@ static int keep_object(struct syncd *d, const struct policy_generation *generati
 		       struct digest *name)
 {
 	_cleanup_json_ json_t *object = record_encode(policy_generation, generation);
-	size_t nr;
-	_cleanup_free_ char *text = json_fast_dump(object, JSON_SORT_KEYS, &nr);
+	_cleanup_free_ char *text = json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS);
+	const size_t nr = text ? strlen(text) : 0;
 
 	if (!text)
 		return fail_errno(-ENOMEM, "the policy");

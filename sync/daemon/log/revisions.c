@@ -9,7 +9,6 @@
 #include "common/base/log.h"
 #include "sync/daemon/daemon.h"
 #include "common/base/util.h"
-#include "common/encoding/json_fast.h"
 
 #define FETCH_MS    250
 #define FETCH_TRIES 40
@@ -28,7 +27,7 @@ struct policy_generation *stored_generation(struct syncd *d, struct arena *arena
 	bytes = disk_object_get(&d->disk, &generation->object, &nr);
 	if (!bytes)
 		return NULL;
-	json = json_fast_load((const char *)bytes, nr, 0);
+	json = json_loadb((const char *)bytes, nr, 0, NULL);
 	if (record_decode(optional_policy_generation, json, arena, &stored) < 0 || !stored)
 		return NULL;
 	if (generation_check_format(stored) < 0) {
