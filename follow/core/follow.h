@@ -171,6 +171,7 @@ struct follow_reader {
 	/* Set if the platform's vports exist exactly as long as their devices. The core then need
 	 * not list all vports when one changes. */
 	bool knows_devices;
+	bool has_lasting_ids;	/* no other guest ever gets a guest's id */
 	bool same_on_all_hosts; /* `status` names a host whose part differs */
 	bool only_for_hook;	/* it knows only what a hook tells it, and so cannot follow */
 	/* Optional: allocates the reader's *state. Returns 0, or fail() for invalid settings. An

@@ -175,7 +175,8 @@ static struct vport_edit_arguments request_of(const struct vport_task *task,
 	if (task->vport)
 		edit = (struct vport_edit_arguments){.target.name = task->vport->name};
 	/* The ids of these guests are never given to others, but their MACs change. */
-	platform->has_lasting_id = wanted->in_launcher || wanted->ifindex;
+	platform->has_lasting_id = wanted->in_launcher || wanted->ifindex ||
+				   task->pass->follow->reader->has_lasting_ids;
 	if (!platform->has_lasting_id)
 		strings_extend(task->arena, &platform->macs,
 			       dict_get(&task->pass->macs, guest_of_id(wanted->id, guest)));

@@ -73,6 +73,7 @@ const struct follow_reader lxc_follower = {
 	.name = "lxc",
 	.settings = "profile",
 	.only_for_hook = true,
+	.has_lasting_ids = true, /* the id is the first MAC */
 	.read = lxc_read,
 	.guest = lxc_guest,
 };

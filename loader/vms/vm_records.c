@@ -318,6 +318,18 @@ struct vm_heritage vm_find_heritage(const struct vport_editor *editor, struct ar
 
 /* ---- An operator's new vport ----------------------------------------------------------------- */
 
+/* A command that gives settings of the VM describes it, unless it names a platform's guest. */
+static bool describes_anew(const json_t *request)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct string_map given = settings_read(&arena, request);
+
+	list_for_each (setting, &given)
+		if (setting_is_vms(setting->key))
+			return !json_text_or(request, "vm_id", "")[0];
+	return false;
+}
+
 int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
 		   const json_t *request)
 {
@@ -335,6 +347,8 @@ int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
 		return vm_record_derive(&record, NULL, DERIVE_ALL, spec);
 	}
 	heritage = vm_find_heritage(editor, &arena, spec, NULL);
+	if (!heritage.has_other_nics && describes_anew(request))
+		heritage = (struct vm_heritage){.last_version = heritage.last_version};
 	heritage.record.platform = record.platform;
 	record_copy(vm_record, &arena, &found, &heritage.record);
 	record = heritage.record;
