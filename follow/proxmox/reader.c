@@ -11,6 +11,7 @@
 #include "common/base/clock.h"
 #include "policy/language/build.h"
 #include "follow/proxmox/pve.h"
+#include "policy/analyse/tenant_values.h"
 
 #define ADDRESSES_NS (2 * SECOND_NS)
 #define RELOAD_NS    (10 * SECOND_NS) /* how long a reload of the network may take */
@@ -550,6 +551,20 @@ static void put_guards(struct follow *follow)
 		   &(struct follow_object){.guards = {.items = guards, .nr = ARRAY_SIZE(guards)}});
 }
 
+/* With addresses=all, the operator has said that it trusts the guests' owners. Tells lint so. */
+static void put_trust(struct pass *pass)
+{
+	struct follow *follow = pass->pve->follow;
+	struct follow_object object = {};
+
+	if (!streq(follow_setting(follow, "addresses", NULL), "all"))
+		return;
+	object.policy = arena_take_json(
+		&pass->scratch.arena,
+		json_pack("{s:[{s:s, s:[]}]}", "groups", "name", PVE_TRUSTED_ADDRESSES, "members"));
+	follow_put(follow, "trust", &object);
+}
+
 /* Warns that guests' owners can choose any address, unless the operator has made an explicit choice
  * with the setting addresses=. */
 static void put_address_warning(struct pass *pass)
@@ -589,11 +604,13 @@ static int put_objects(struct pve *pve)
 		if (pass.cluster.nftables)
 			put_links(&pass);
 	}
-	/* Without rules, a guest's start need not wait for a group that only lint reads. */
-	if (pass.cluster.rules || !pve->only)
+	/* Without rules, a guest's start need not wait for groups that only lint reads. */
+	if (pass.cluster.rules || !pve->only) {
+		put_trust(&pass);
 		follow_put(pve->follow, "datacenter",
 			   pve_tag_access_object(&pass.scratch.arena, &pass.cluster.tag_access,
 						 pass.cluster.rules != NULL));
+	}
 	put_guards(pve->follow);
 	put_address_warning(&pass);
 	put_zone_warnings(&pass);

@@ -40,6 +40,7 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 					const struct policy_vport *vports, size_t nr_vports)
 {
 	struct tenant_values *values = arena_new(arena, struct tenant_values, 1);
+	const bool trusts_addresses = policy_group(policy, PVE_TRUSTED_ADDRESSES);
 
 	values->arena = arena;
 	values->registered_tags = policy_group(policy, PVE_REGISTERED_TAGS);
@@ -54,7 +55,7 @@ struct tenant_values *tenant_values_new(struct arena *arena, const struct policy
 
 		if (tag_of(&vports[i], CONTAINER_TAG "name"))
 			values->has_containers = true;
-		if (is_proxmox_guest && !tag_of(&vports[i], PVE_IPAM_TAG))
+		if (is_proxmox_guest && !trusts_addresses && !tag_of(&vports[i], PVE_IPAM_TAG))
 			values->owners_choose_addresses = true;
 		if (is_proxmox_guest)
 			values->has_proxmox = true;

@@ -7,6 +7,9 @@
 
 #include "policy/language/model.h"
 
+/* The follower of Proxmox VE defines this empty group if it was given addresses=all. */
+#define PVE_TRUSTED_ADDRESSES "pve-trusted-addresses"
+
 /* Marks a guest of Proxmox VE that is held to the addresses that the IPAM has assigned to it. */
 #define PVE_IPAM_TAG "dfw-ipam"
 
