@@ -48,6 +48,20 @@ static bool stem_is_telling(const char *stem)
 	return stem[0] && !word_listed(GENERIC_STEMS, stem);
 }
 
+/* Whether its tags tell what the vport does, even if one of them is missing. */
+static bool has_role_of_application(const struct grouper *grouper, const struct traffic_node *node)
+{
+	bool has_role = false;
+
+	list_for_each (key, &grouper->keys) {
+		if ((*key)->values[node->id] && (*key)->names_role)
+			has_role = true;
+		if (!(*key)->values[node->id] && !(*key)->names_scope && !(*key)->optional)
+			return false;
+	}
+	return has_role;
+}
+
 /* ---- Traffic profiles ------------------------------------------------------------------------ */
 
 #define DHCP_SERVER_ENTRY (-1)
@@ -81,7 +95,11 @@ static void add_to_profile(const struct grouper *grouper, struct arena *arena,
 			continue;
 		if (detail == PEER_TIDY_GROUPS && grouper->untidy[peer->id])
 			continue;
-		if (detail == PEER_NODES && peer->end.inside)
+		/* The members of a cluster have different peers, but are alike. */
+		if (peer->group && peer->group == node->group &&
+		    has_role_of_application(grouper, node))
+			peer_id = node->group->id;
+		else if (detail == PEER_NODES && peer->end.inside)
 			peer_id = peer->id;
 		else if (peer->group && !is_shared_service(grouper->graph, own_fan))
 			peer_id = peer->group->id;
@@ -508,7 +526,8 @@ static bool mixes_roles(struct grouper *grouper, struct node_list members)
 	const uint32_t first = members.items[0]->id;
 	struct overlap overlap = {};
 
-	if (grouper->untidy[first] && !stem_is_telling(grouper->stems[first]))
+	if (grouper->untidy[first] && !stem_is_telling(grouper->stems[first]) &&
+	    !has_role_of_application(grouper, members.items[0]))
 		return true;
 	list_for_each (member, &members)
 		grouper->marks[(*member)->id] = vm_mark(*member);
@@ -801,6 +820,8 @@ static const char *fallback_mark(const struct grouper *grouper, const struct tra
 
 	if (vport->policy_group)
 		return arena_printf(grouper->arena, "group %s", vport->policy_group);
+	if (grouping == GROUP_AUTOMATICALLY && has_role_of_application(grouper, vport))
+		return tags_text(grouper, vport);
 	if (grouping == GROUP_BY_VPORT || (grouping != GROUP_AUTOMATICALLY && !telling))
 		return vport->end.name;
 	return arena_printf(grouper->arena, "%s\n%s", tags_text(grouper, vport), stem);
@@ -840,7 +861,7 @@ int segmentation_find_groups(struct segmentation *graph)
 		.untidy = arena_new(arena, bool, graph->nodes.nr + 1),
 	};
 	struct node_list tidy = {}, untidy = {};
-	struct partition groups = {};
+	struct partition groups = {}, others = {};
 	int r = take_keys(&grouper);
 
 	if (r < 0)
@@ -860,7 +881,11 @@ int segmentation_find_groups(struct segmentation *graph)
 	untidy = adopt_untidy(&grouper, &groups, untidy);
 	list_for_each (vport, &untidy)
 		grouper.marks[(*vport)->id] = fallback_mark(&grouper, *vport);
-	make_groups(&grouper, split_by_marks(&grouper, arena, untidy), &groups);
+	make_groups(&grouper, split_by_marks(&grouper, arena, untidy), &others);
+	if (graph->grouping == GROUP_AUTOMATICALLY)
+		others = split_by_stems(&grouper, &others);
+	list_for_each (group, &others)
+		*list_push(arena, &groups) = *group;
 	if (graph->grouping == GROUP_AUTOMATICALLY)
 		groups = split_by_traffic(&grouper, &groups);
 	describe_groups(&grouper, &groups);

@@ -365,6 +365,49 @@ static struct string_list patterns_within_tags(struct draft *made, const struct 
 	return members;
 }
 
+/* Whether all members and all selectors of the group have this value of the tag, or lack it. */
+static bool is_common_tag(const struct node_group *group, struct string_entry tag)
+{
+	list_for_each (member, &group->members)
+		if (!streq(string_map_get(&(*member)->end.tags, tag.key), tag.value))
+			return false;
+	list_for_each (tags, &group->tags)
+		if (!streq(string_map_get(tags, tag.key), tag.value))
+			return false;
+	return true;
+}
+
+/* Returns the selector of the grouping tags that the group's vports have in common, or NULL. */
+static const char *confining_tags(struct draft *made, const struct node_group *group)
+{
+	struct string_map common = {};
+	bool has_value = false;
+
+	list_for_each (key, &made->graph->keys) {
+		const struct string_entry tag = {
+			*key, string_map_get(&group->members.items[0]->end.tags, *key)};
+
+		if (!is_common_tag(group, tag))
+			continue;
+		*list_push(made->arena, &common) = tag;
+		if (tag.value)
+			has_value = true;
+	}
+	if (!has_value || made->graph->vports.nr > MAX_VPORTS_FOR_ONLY)
+		return NULL;
+	return tags_selector(made->arena, &common);
+}
+
+/* Without this, a vport that `members` lists by name would keep its rights when it is retagged. */
+static void confine_to_tags(struct draft *made, const struct node_group *group,
+			    struct string_list *members)
+{
+	const char *tags = confining_tags(made, group);
+
+	if (tags)
+		add_text(made, members, "only %s", tags);
+}
+
 /* A pattern never selects a vport without the tags, since a guest's owner may choose its name. */
 static struct string_list selectors_of_group(struct draft *made, const struct node_group *group)
 {
@@ -380,6 +423,8 @@ static struct string_list selectors_of_group(struct draft *made, const struct no
 		add_text(made, &members, "not %s", vport_selector(arena, (*vport)->end.name));
 	if (group->patterns.nr)
 		add_text(made, &members, "not %s", define_other_names(made, group));
+	if (group->listed.nr)
+		confine_to_tags(made, group, &members);
 	return members;
 }
 
@@ -513,6 +558,8 @@ static struct side_text inside_text(struct draft *made, const struct rule_side *
 		struct string_list member = {};
 
 		*list_push(made->arena, &member) = vport_selector(made->arena, name);
+		if ((*vport)->group)
+			confine_to_tags(made, (*vport)->group, &member);
 		add_group_to_side(made, &text, define_group(made, name, &member));
 	}
 	if (text.members.nr <= MAX_INLINE)
@@ -1115,7 +1162,8 @@ static void add_unselected(struct draft *made, struct string_list *members,
 			return;
 		}
 		/* Its exceptions must not affect the other members. */
-		if (group->excepted.nr || group->patterns.nr) {
+		if (group->excepted.nr || group->patterns.nr ||
+		    (group->listed.nr && confining_tags(made, group))) {
 			*list_push(made->arena, members) =
 				quoted_if_needed(made->arena, name_of_group(made, group));
 			return;

@@ -329,6 +329,37 @@ static void test_closed_site(void)
 	}
 }
 
+static void test_untidy_tags(void)
+{
+	TEST("a VM that a group lists by its name loses those rights with its tags")
+	{
+		CHECK(enforces("default allow\n"));
+		retire(DNS, SHOP);
+		for (int vm = DNS; vm <= CRM; vm++)
+			CHECK(adds_app(vm, ""));
+		for (int vm = SHOP; vm <= CRM; vm++)
+			CHECK(does(text("vport set vm%d --tag app=tool", vm)));
+		CHECK(gets_through(SHOP, DNS, 8080) && gets_through(CRM, MONITOR, 8443));
+		CHECK(applies_text("") && shows("policy show", "vport \"vm4\""));
+		CHECK(gets_through(SHOP, DNS, 8080) && !gets_through(CRM, DNS, 8080));
+		CHECK(does("vport set vm4 --tag app=game") && !gets_through(SHOP, DNS, 8080));
+	}
+	TEST("replicas with a role are one group, even without an environment or a common name")
+	{
+		CHECK(enforces("default allow\n"));
+		retire(SHOP, CRM);
+		CHECK(adds_app(SHOP, "") && adds_app(CRM, ""));
+		for (int vm = DNS; vm <= PROXY; vm++)
+			CHECK(does(text("vport set vm%d --tag +role=web", vm)));
+		for (int vm = SHOP; vm <= CRM; vm++)
+			CHECK(does(text("vport set vm%d --tag app=tool,role=db", vm)));
+		CHECK(gets_through(SHOP, CRM, 5432) && gets_through(CRM, SHOP, 5432));
+		CHECK(lacks("policy suggest", "vport \"vm4\""));
+		retire(SHOP, CRM);
+		CHECK(adds_app(SHOP, ""));
+	}
+}
+
 /* ---- Random policies ------------------------------------------------------------------------- */
 
 #define RANDOM_VMS 3
@@ -425,6 +456,7 @@ int main(int argc, char **argv)
 	test_both_directions();
 	test_router();
 	test_closed_site();
+	test_untidy_tags();
 	TEST("under any policy, a given flow then passes both ends, and no other verdict changes")
 	{
 		int nr_denied = 0;
