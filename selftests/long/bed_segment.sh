@@ -168,6 +168,12 @@ guard_blocks() {
         saying on a systemctl start "dfw-follow@$DFW_PLATFORM" && has_lease web2 1 &&
         soon_calls web2 "$(address_of db1 1)" $BACKUP
 }
+warns_of_owners() { ctl_on a policy lint | grep -q 'registered tags\|rests on addresses'; }
+ends_without_warning() {
+    [[ $DFW_PLATFORM != proxmox ]] ||
+        echo 'user-tag-access: user-allow=none' >>"$SHARED/pve/datacenter.cfg"
+    step 8 && until_true 30 not warns_of_owners
+}
 
 platform_up -p keepalived
 must "five guests work without a policy" site
@@ -189,3 +195,4 @@ it "the next VM is closed until it has tags" next_vm
 it "the guard blocks a NIC until it has a vport" guard_blocks
 it "the assertion still holds" assertion_holds
 it "no setting overrides the platform's" has_no_override
+it "8: the report is written, and lint trusts the tags and addresses" ends_without_warning

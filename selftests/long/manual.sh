@@ -88,7 +88,7 @@ page platforms "Proxmox VE"
 
 # These pages need a cluster or a fresh machine.
 for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/{recipes,segment} \
-    netns/inventory long/repo; do
+    netns/{inventory,second_day} long/repo; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done
 for platform in libvirt proxmox; do

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # Types the tutorial "From running VMs to an enforced policy", under the traffic of the test bed's
 # monitor and the noise of real guests. `vport adopt` finds them in the files of Proxmox VE, with
-# their addresses. long/bed_segment.sh has guests without any, and the last step.
+# their addresses. long/bed_segment.sh has guests without any, and step 7 with systemd.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -127,6 +127,16 @@ hands_over() {
             .source == "proxmox")' vm list
 }
 it "the follower takes the tags over, and no setting overrides the platform's" hands_over
+warns() { ctl policy lint | grep -q "$1"; }
+# The test's uplink is a veth, which status takes for a guest's device.
+ends_without_warning() {
+    warns "registered tags" && warns "rests on addresses" || because "$(ctl policy lint)" ||
+        return 1
+    echo 'user-tag-access: user-allow=none' >pve/datacenter.cfg && follows addresses=all &&
+        types 8 && saying grep -q '<table' report.html && saying ctl policy lint --exit-code &&
+        holds 'all(.problems[]?; tostring | test("unguarded.*up0|up0.*unguarded"))' status
+}
+it "with the tutorial's settings, its last step leaves no warning" ends_without_warning
 retags() {
     tag_in_proxmox 1 'app-web;env-test' && follows && holds '.tags.env == "test"' vm show web1 &&
         not overrides && saying ctl vport set web1 --tag +env=prod && overrides
