@@ -68,27 +68,37 @@ static void run_follower(int node)
 	memcpy(nodes[node].calls, calls, sizeof(calls));
 }
 
-static void pass_time(int rounds, int ms)
+/* Runs a round of each follower that is not paused. */
+static void run_followers(void)
 {
-	for (int i = 0; i < rounds; i++) {
-		for (int node = 0; node < NODES; node++)
-			if (!nodes[node].is_paused)
-				run_follower(node);
-		poll(NULL, 0, ms);
-	}
+	for (int node = 0; node < NODES; node++)
+		if (!nodes[node].is_paused)
+			run_follower(node);
 }
 
-/* Like pass_time(), for long waits. */
-static void idle(int rounds, int ms)
+struct period {
+	int ms;
+	int round_every_ms; /* 0: the followers run only at its start */
+	bool keeps_timers;  /* idle daemons do not oversleep, even in the quick tier */
+};
+
+static void pass_period(struct period period)
 {
-	world_is_sleepy = check_quickly();
-	pass_time(rounds, ms);
+	const int pause_ms = period.round_every_ms ? period.round_every_ms : period.ms;
+
+	world_is_sleepy = check_quickly() && !period.keeps_timers;
+	for (int passed_ms = 0; passed_ms < period.ms; passed_ms += pause_ms) {
+		run_followers();
+		poll(NULL, 0, pause_ms);
+	}
 	world_is_sleepy = false;
 }
+#define pass_time(...) pass_period((struct period){__VA_ARGS__})
 
+/* Gives the followers and the daemons the time to act on a change of the objects. */
 static void settle(void)
 {
-	idle(4, 600);
+	pass_time(.ms = 2400, .round_every_ms = 600);
 }
 
 static void start_follower(int node)
@@ -386,11 +396,11 @@ static void test_bridged_vm(void)
 		announce_migration();
 		enter(&target);
 		guest_announces();
-		pass_time(3, 2000);
+		pass_time(.ms = 6000, .round_every_ms = 2000, .keeps_timers = true);
 		open_flows();
 		for (int i = 0; i < (check_quickly() ? 7 : 35); i++) {
 			check_flows(&source);
-			idle(1, 20000);
+			pass_time(.ms = 20000);
 		}
 		switch_over();
 	}
@@ -399,7 +409,7 @@ static void test_bridged_vm(void)
 		begin_migration(2, 0);
 		for (int i = 0; i < 12; i++) {
 			check_flows(&target);
-			idle(1, 1000);
+			pass_time(.ms = 1000);
 		}
 		complete_migration();
 		begin_migration(2, 0);
@@ -422,7 +432,7 @@ static void test_bridged_vm(void)
 			check_owner(&source);
 			check_flows(&source);
 			/* A vport whose VM has sent stays until its device is gone for 5 s. */
-			idle(10, 600);
+			pass_time(.ms = 6000, .round_every_ms = 600);
 			on(target.node);
 			CHECK(does("vport list --local") && !strstr(printed, "x:"));
 		}
@@ -454,7 +464,7 @@ static void test_outages(void)
 			start_follower(node);
 			syncd_end(node, SIGTERM);
 			syncd_start(node);
-			idle(6, 4000);
+			pass_time(.ms = 24000, .round_every_ms = 4000);
 		}
 		switch_over();
 	}
@@ -465,7 +475,7 @@ static void test_outages(void)
 		announce_migration();
 		report_arrival();
 		end_pod(&source);
-		idle(3, 4000);
+		pass_time(.ms = 12000, .round_every_ms = 4000);
 		start_follower(target.node);
 		settle();
 		check_owner(&target);
@@ -484,7 +494,7 @@ static void test_outages(void)
 			check_flows(&source);
 			on(1);
 			syncd_start(1);
-			idle(6, 4000);
+			pass_time(.ms = 24000, .round_every_ms = 4000);
 			switch_over();
 		}
 	}
@@ -509,7 +519,7 @@ static void test_addresses(void)
 			check_flows(&source);
 			/* The daemons' idle turns would take minutes. */
 			world_ns += 99 * SECOND;
-			idle(1, 1000);
+			pass_time(.ms = 1000);
 		}
 		switch_over();
 	}
@@ -751,7 +761,7 @@ static void fail_over(const char *name, int ip)
 	former = source;
 	nodes[0].is_paused = true;
 	world_parts = parts_first_node;
-	idle(10, 4000);
+	pass_time(.ms = 40000, .round_every_ms = 4000);
 
 	vm.name = text("not-%s", name);
 	put_vm("", "");
@@ -764,7 +774,7 @@ static void fail_over(const char *name, int ip)
 	source = start_pod(1, GUEST, ip);
 	vm.vport = text("x:%s:n", source.name);
 	put_vm("h1", "");
-	idle(4, 2000);
+	pass_time(.ms = 8000, .round_every_ms = 2000);
 	open_flows();
 	check_successor();
 	CHECK(dfwctl("vport list") >= 0 && !strstr(printed, former.name));
@@ -772,7 +782,7 @@ static void fail_over(const char *name, int ip)
 	CHECK(answers_arp(&former));
 	world_parts = NULL;
 	for (int i = 0; i < 10; i++) {
-		idle(1, 4000);
+		pass_time(.ms = 4000);
 		check_successor();
 	}
 	nodes[0].is_paused = false;
@@ -781,7 +791,7 @@ static void fail_over(const char *name, int ip)
 	CHECK(strstr(warning_of(0), "has ended"));
 	check_successor();
 	end_pod(&former);
-	idle(4, 2000);
+	pass_time(.ms = 8000, .round_every_ms = 2000);
 	check_owner(&source);
 	CHECK(does("vport list") && !strstr(printed, former.name));
 }
@@ -808,14 +818,14 @@ static void test_deaths(void)
 		put_vm("", "");
 		source = start_pod(1, 2, 2);
 		put_vm("h1", "");
-		idle(10, 4000);
+		pass_time(.ms = 40000, .round_every_ms = 4000);
 		on(1);
 		CHECK(dfwctl("vport list") >= 0 && strstr(printed, source.name));
 		CHECK(!strstr(printed, former.name));
 		world_parts = NULL;
 		nodes[0].is_paused = false;
 		end_pod(&former);
-		idle(10, 4000);
+		pass_time(.ms = 40000, .round_every_ms = 4000);
 	}
 	TEST("an ended instance on a live node gives its MAC to the next one")
 	{
@@ -847,7 +857,7 @@ static bool uses_address(const struct pod *pod, int mac, int ip)
 		on(pod->node);
 		if (device_passes(pod->ifindex, false, &arp))
 			return true;
-		idle(1, 600);
+		pass_time(.ms = 600);
 	}
 	return false;
 }
@@ -863,7 +873,7 @@ static void probe_address(const struct pod *pod, int mac, int ip)
 	frame_arp(&arp, 1, guest.mac, none, none, address.ip4);
 	on(pod->node);
 	CHECK(device_passes(pod->ifindex, false, &arp));
-	idle(1, 600);
+	pass_time(.ms = 600);
 }
 
 /* A VM of the random test, with the address that its guest has got at its last boot. */
@@ -960,7 +970,7 @@ static void test_leases(void)
 		CHECK(!uses_address(&source, vm.mac, all[2].lease));
 		CHECK(!uses_address(&source, vm.mac, 99));
 		end_pod(&source);
-		idle(10, 600);
+		pass_time(.ms = 6000, .round_every_ms = 600);
 		check_leases(all, nr);
 	}
 	TEST("through random reboots and migrations, each guest has just the address that it uses")
@@ -972,7 +982,7 @@ static void test_leases(void)
 				one->lease = one->pod.ip;
 				probe_address(&one->pod, one->vm.mac, one->lease);
 				CHECK(uses_address(&one->pod, one->vm.mac, one->lease));
-				idle(4, 3000);
+				pass_time(.ms = 12000, .round_every_ms = 3000);
 			} else {
 				migrate_with_ipam(all, nr, one);
 			}
@@ -991,7 +1001,7 @@ static bool is_ready_after(const struct frame *frame)
 {
 	on(source.node);
 	device_passes(source.ifindex, false, frame);
-	idle(2, 1000);
+	pass_time(.ms = 2000, .round_every_ms = 1000);
 	on(source.node);
 	CHECK(dfwctl(text("-j vport readiness %s", vm.vport)) >= 0);
 	return !strstr(printed, "source-mac");
@@ -1062,7 +1072,7 @@ static void complete_migration_to_namespace(void)
 	vm = receiver;
 	source = target;
 	target.ifindex = 0;
-	idle(10, 600);
+	pass_time(.ms = 6000, .round_every_ms = 600);
 	check_owner(&source);
 	CHECK(shows(text("-j vport show %s", vm.vport),
 		    text("{'vm_id':'kubernetes/%s/%s','tags':{'k8s:namespace':'%s'}}", vm.namespace,
@@ -1079,7 +1089,7 @@ static void test_namespaces(void)
 		put_both_instances(", 'completed': true, 'failed': true");
 		end_pod(&target);
 		vm = sender;
-		idle(10, 600);
+		pass_time(.ms = 6000, .round_every_ms = 600);
 		check_owner(&source);
 		check_flows(&source);
 	}
@@ -1129,7 +1139,7 @@ static void test_open_vswitch(void)
 		CHECK(!reaches(WIRE, 2, PORT));
 		on(0);
 		syncd_start(0);
-		idle(6, 4000);
+		pass_time(.ms = 24000, .round_every_ms = 4000);
 		complete_migration();
 		open_flows();
 		begin_migration(2, 0);

@@ -37,7 +37,8 @@ struct tag {
 	struct tag *right;
 };
 
-struct what {
+/* One item of a rule's `from`, `to` or `applied-to`, or of a group. */
+struct operand {
 	enum { ANY, ANY_VPORT, PREFIX, VPORT, TAG, GROUP, RANGE } kind;
 	bool negated;
 	struct dfw_addr address;
@@ -46,11 +47,11 @@ struct what {
 	const char *pattern;
 	struct tag *tag;
 	int group;
-	const struct whats *within; /* in a rule: the applied-to of its tier */
+	const struct operands *within; /* in a rule: the applied-to of its tier */
 };
 
-struct whats {
-	struct what list[4];
+struct operands {
+	struct operand list[4];
 	int nr;
 };
 
@@ -74,7 +75,7 @@ struct items {
 struct rule {
 	int action;    /* enum dfw_action */
 	int direction; /* -1: both */
-	struct whats from, to, applied;
+	struct operands from, to, applied;
 	struct items services;
 	struct {
 		int nr; /* 0: any */
@@ -89,18 +90,18 @@ static const struct {
 } field_rows[] = {DFW_MATCH_FIELDS(FIELD_ROW){}};
 
 static struct {
-	struct whats groups[MAX_GROUPS];
+	struct operands groups[MAX_GROUPS];
 	int nr_groups;
 	struct {
 		int group;
-		struct what prefix;
+		struct operand prefix;
 	} members[MAX_MEMBERS]; /* at run time */
 	int nr_members;
 	struct items services[MAX_SERVICES];
 	int nr_services;
 	struct rule rules[MAX_TIERS][MAX_RULES];
 	int nr_rules[MAX_TIERS];
-	struct whats confined[MAX_TIERS];
+	struct operands confined[MAX_TIERS];
 	int nr_tiers;
 } model;
 
@@ -182,71 +183,72 @@ static struct tag *random_tag(int depth)
 }
 
 /* `groups` groups may be named. A group names only earlier groups, to avoid cycles. */
-static struct what random_what(int groups, bool in_group, bool vports_only)
+static struct operand random_operand(int groups, bool in_group, bool vports_only)
 {
-	struct what what = {0};
+	struct operand operand = {0};
 
 	do
-		what.kind = below(6);
-	while ((what.kind == GROUP && groups == 0) || (in_group && what.kind < PREFIX) ||
-	       (vports_only && (what.kind == PREFIX || what.kind == GROUP)));
+		operand.kind = below(6);
+	while ((operand.kind == GROUP && groups == 0) || (in_group && operand.kind < PREFIX) ||
+	       (vports_only && (operand.kind == PREFIX || operand.kind == GROUP)));
 	if (groups && !vports_only && chance(30))
-		what.kind = GROUP;
-	if (what.kind == GROUP)
-		what.group = (int)below((uint32_t)groups);
-	if (what.kind == PREFIX)
-		prefix_parse(prefixes[below(ARRAY_SIZE(prefixes))], &what.address, &what.bits);
-	if (what.kind == PREFIX && chance(25)) {
+		operand.kind = GROUP;
+	if (operand.kind == GROUP)
+		operand.group = (int)below((uint32_t)groups);
+	if (operand.kind == PREFIX)
+		prefix_parse(prefixes[below(ARRAY_SIZE(prefixes))], &operand.address,
+			     &operand.bits);
+	if (operand.kind == PREFIX && chance(25)) {
 		const char *const *range = ranges[below(ARRAY_SIZE(ranges))];
 
-		what.kind = RANGE;
-		addr_parse(range[0], &what.address);
-		addr_parse(range[1], &what.last);
+		operand.kind = RANGE;
+		addr_parse(range[0], &operand.address);
+		addr_parse(range[1], &operand.last);
 	}
-	if (what.kind == VPORT)
-		what.pattern = patterns[below(ARRAY_SIZE(patterns))];
-	if (what.kind == TAG)
-		what.tag = random_tag(2);
-	what.negated = what.kind >= PREFIX && chance(in_group ? 50 : 20);
-	return what;
+	if (operand.kind == VPORT)
+		operand.pattern = patterns[below(ARRAY_SIZE(patterns))];
+	if (operand.kind == TAG)
+		operand.tag = random_tag(2);
+	operand.negated = operand.kind >= PREFIX && chance(in_group ? 50 : 20);
+	return operand;
 }
 
-static struct whats random_whats(int groups, bool in_group, bool vports_only)
+static struct operands random_operands(int groups, bool in_group, bool vports_only)
 {
-	struct whats whats = {.nr = 1 +
-				    (chance(in_group ? 90 : 40) ? (int)below(3 + in_group) : 0)};
+	struct operands operands = {
+		.nr = 1 + (chance(in_group ? 90 : 40) ? (int)below(3 + in_group) : 0)};
 
-	for (int i = 0; i < whats.nr; i++)
-		whats.list[i] = random_what(groups, in_group, vports_only);
+	for (int i = 0; i < operands.nr; i++)
+		operands.list[i] = random_operand(groups, in_group, vports_only);
 	/* A group has at least one member. */
 	if (in_group)
-		whats.list[below((uint32_t)whats.nr)].negated = false;
-	for (int i = 0; i < whats.nr; i++)
-		if (whats.list[i].negated && whats.list[i].pattern == patterns[0])
-			whats.list[i].kind = ANY_VPORT;
-	return whats;
+		operands.list[below((uint32_t)operands.nr)].negated = false;
+	for (int i = 0; i < operands.nr; i++)
+		if (operands.list[i].negated && operands.list[i].pattern == patterns[0])
+			operands.list[i].kind = ANY_VPORT;
+	return operands;
 }
 
 /* Whether the operand has vports and no addresses, also in its exceptions. */
-static bool only_vports(const struct what *what)
+static bool only_vports(const struct operand *operand)
 {
-	for (int i = 0; what->kind == GROUP && i < model.groups[what->group].nr; i++)
-		if (!only_vports(&model.groups[what->group].list[i]))
+	for (int i = 0; operand->kind == GROUP && i < model.groups[operand->group].nr; i++)
+		if (!only_vports(&model.groups[operand->group].list[i]))
 			return false;
-	return what->kind != PREFIX && what->kind != RANGE;
+	return operand->kind != PREFIX && operand->kind != RANGE;
 }
 
-static struct whats random_applied(void)
+static struct operands random_applied(void)
 {
-	struct whats whats = random_whats(0, false, true);
+	struct operands operands = random_operands(0, false, true);
 
 	for (int i = 0; i < model.nr_groups; i++) {
-		const struct what group = {.kind = GROUP, .group = i, .negated = chance(20)};
+		const struct operand group = {.kind = GROUP, .group = i, .negated = chance(20)};
 
 		if (only_vports(&group) && chance(50))
-			whats.list[0] = group;
+			operands.list[0] = group;
 	}
-	return whats;
+	return operands;
 }
 
 static const int edges[] = {0, 1, 22, 53, 79, 80, 81, 443, 1023, 1024, 65534, 65535};
@@ -322,9 +324,9 @@ static struct rule random_rule(void)
 
 	rule.action = chance(20) ? DFW_ACTION_PASS : DFW_ACTION_ALLOW + (int)below(3);
 	if (chance(70))
-		rule.from = random_whats(model.nr_groups, false, false);
+		rule.from = random_operands(model.nr_groups, false, false);
 	if (chance(70))
-		rule.to = random_whats(model.nr_groups, false, false);
+		rule.to = random_operands(model.nr_groups, false, false);
 	if (chance(25))
 		rule.applied = random_applied();
 	if (chance(60))
@@ -352,7 +354,7 @@ static void random_model(void)
 	memset(&model, 0, sizeof(model));
 	nr_tags = 0;
 	for (int nr = (int)below(MAX_GROUPS + 1); model.nr_groups < nr; model.nr_groups++)
-		model.groups[model.nr_groups] = random_whats(model.nr_groups, true, false);
+		model.groups[model.nr_groups] = random_operands(model.nr_groups, true, false);
 	for (int nr = (int)below(MAX_SERVICES + 1); model.nr_services < nr; model.nr_services++)
 		model.services[model.nr_services] = random_items(model.nr_services);
 	model.nr_tiers = 1 + (int)below(MAX_TIERS);
@@ -454,14 +456,14 @@ static void write_tag(FILE *out, const struct tag *tag)
 	}
 }
 
-static void write_whats(FILE *out, const struct whats *whats)
+static void write_operands(FILE *out, const struct operands *operands)
 {
-	for (int i = 0; i < whats->nr; i++) {
-		const struct what *what = &whats->list[i];
+	for (int i = 0; i < operands->nr; i++) {
+		const struct operand *operand = &operands->list[i];
 		char text[PREFIX_TEXT_LEN];
 
-		fprintf(out, "%s%s", i ? ", " : "", what->negated ? "not " : "");
-		switch (what->kind) {
+		fprintf(out, "%s%s", i ? ", " : "", operand->negated ? "not " : "");
+		switch (operand->kind) {
 		case ANY:
 			fprintf(out, "any");
 			break;
@@ -469,21 +471,21 @@ static void write_whats(FILE *out, const struct whats *whats)
 			fprintf(out, "any-vport");
 			break;
 		case PREFIX:
-			fprintf(out, "%s", prefix_format(&what->address, what->bits, text));
+			fprintf(out, "%s", prefix_format(&operand->address, operand->bits, text));
 			break;
 		case RANGE:
-			fprintf(out, "%s-", addr_format(&what->address, text));
-			fprintf(out, "%s", addr_format(&what->last, text));
+			fprintf(out, "%s-", addr_format(&operand->address, text));
+			fprintf(out, "%s", addr_format(&operand->last, text));
 			break;
 		case VPORT:
-			fprintf(out, "vport \"%s\"", what->pattern);
+			fprintf(out, "vport \"%s\"", operand->pattern);
 			break;
 		case TAG:
 			fprintf(out, "tag ");
-			write_tag(out, what->tag);
+			write_tag(out, operand->tag);
 			break;
 		case GROUP:
-			fprintf(out, "group g%d", what->group);
+			fprintf(out, "group g%d", operand->group);
 			break;
 		}
 	}
@@ -543,7 +545,7 @@ static void write_model(FILE *out)
 		fprintf(out, "tier t%d%s", tier, is_delegated(tier) ? " delegated" : "");
 		if (model.confined[tier].nr)
 			fputs(" applied-to ", out);
-		write_whats(out, &model.confined[tier]);
+		write_operands(out, &model.confined[tier]);
 		fprintf(out, " {\n");
 		for (int i = 0; i < model.nr_rules[tier]; i++) {
 			const struct rule *rule = &model.rules[tier][i];
@@ -553,14 +555,14 @@ static void write_model(FILE *out)
 				: rule->direction == DFW_IN ? " in"
 							    : " out");
 			fprintf(out, rule->from.nr ? " from " : "");
-			write_whats(out, &rule->from);
+			write_operands(out, &rule->from);
 			fprintf(out, rule->to.nr ? " to " : "");
-			write_whats(out, &rule->to);
+			write_operands(out, &rule->to);
 			fprintf(out, rule->services.nr ? " service " : "");
 			write_items(out, &rule->services);
 			write_fields(out, rule);
 			fprintf(out, rule->applied.nr ? " applied-to " : "");
-			write_whats(out, &rule->applied);
+			write_operands(out, &rule->applied);
 			fprintf(out, "\n");
 		}
 		fprintf(out, "}\n");
@@ -568,7 +570,7 @@ static void write_model(FILE *out)
 	/* Define groups after their use, since the order of definitions is free. */
 	for (int i = 0; i < model.nr_groups; i++) {
 		fprintf(out, "group g%d { ", i);
-		write_whats(out, &model.groups[i]);
+		write_operands(out, &model.groups[i]);
 		fprintf(out, " }\n");
 	}
 	for (int i = 0; i < model.nr_services; i++) {
@@ -590,13 +592,13 @@ static bool addr_equal(const struct dfw_addr *a, const struct dfw_addr *b)
 	return memcmp(a, b, sizeof(*a)) == 0;
 }
 
-static bool in_prefix(const struct what *what, const struct dfw_addr *addr)
+static bool in_prefix(const struct operand *operand, const struct dfw_addr *addr)
 {
 	struct dfw_addr masked = *addr;
-	bool v4 = is_v4(&what->address) && what->bits >= DFW_V4_PREFIX_BITS;
+	bool v4 = is_v4(&operand->address) && operand->bits >= DFW_V4_PREFIX_BITS;
 
-	addr_mask(&masked, what->bits);
-	return v4 == is_v4(addr) && addr_equal(&masked, &what->address);
+	addr_mask(&masked, operand->bits);
+	return v4 == is_v4(addr) && addr_equal(&masked, &operand->address);
 }
 
 static bool glob(const char *pattern, const char *name)
@@ -641,68 +643,85 @@ struct end {
 	const struct dfw_addr *addr;	  /* NULL: none */
 	const struct random_vport *vport; /* its owner; NULL: none */
 	bool remote;
-	bool suspect; /* an ambiguous address is taken for every vport's, and else for none's */
+	/* true: an ambiguous address counts as every vport's, as in a denial; false: as none's */
+	bool ambiguous_matches;
 };
 
-static bool means(const struct what *what, struct end end);
-static bool list_means(const struct whats *whats, struct end end);
+static bool operand_matches(const struct operand *operand, struct end end);
+static bool list_matches(const struct operands *operands, struct end end);
 
-/* Whether one of the exceptions among `whats` holds the end, or else one of the others. */
-static bool one_means(const struct whats *whats, bool negated, struct end end)
+/* Whether an operand without `not` matches the end. */
+static bool is_included(const struct operands *operands, struct end end)
 {
-	end.suspect ^= negated;
-	for (int i = 0; i < whats->nr; i++)
-		if (whats->list[i].negated == negated && means(&whats->list[i], end))
+	for (int i = 0; i < operands->nr; i++)
+		if (!operands->list[i].negated && operand_matches(&operands->list[i], end))
 			return true;
 	return false;
 }
 
-static bool group_means(int group, struct end end)
+/* Whether an operand with `not` excludes the end. An exclusion takes an ambiguous address the other
+ * way round, so that the doubt still counts against the packet. */
+static bool is_excluded(const struct operands *operands, struct end end)
 {
-	bool in = one_means(&model.groups[group], false, end);
+	end.ambiguous_matches = !end.ambiguous_matches;
+	for (int i = 0; i < operands->nr; i++)
+		if (operands->list[i].negated && operand_matches(&operands->list[i], end))
+			return true;
+	return false;
+}
+
+static bool group_matches(int group, struct end end)
+{
+	bool in = is_included(&model.groups[group], end);
 
 	for (int i = 0; end.addr && i < model.nr_members; i++)
 		in |= model.members[i].group == group &&
 		      in_prefix(&model.members[i].prefix, end.addr);
-	return in && !one_means(&model.groups[group], true, end);
+	return in && !is_excluded(&model.groups[group], end);
 }
 
-static bool means(const struct what *what, struct end end)
+static bool operand_matches(const struct operand *operand, struct end end)
 {
-	if (what->kind == GROUP)
-		return group_means(what->group, end);
-	if (what->kind == PREFIX)
-		return end.addr && in_prefix(what, end.addr);
-	if (what->kind == RANGE)
-		return end.addr && is_v4(end.addr) == is_v4(&what->address) &&
-		       memcmp(&what->address, end.addr, sizeof(*end.addr)) <= 0 &&
-		       memcmp(end.addr, &what->last, sizeof(*end.addr)) <= 0;
-	if (what->kind == ANY && end.remote)
+	if (operand->kind == GROUP)
+		return group_matches(operand->group, end);
+	if (operand->kind == PREFIX)
+		return end.addr && in_prefix(operand, end.addr);
+	if (operand->kind == RANGE)
+		return end.addr && is_v4(end.addr) == is_v4(&operand->address) &&
+		       memcmp(&operand->address, end.addr, sizeof(*end.addr)) <= 0 &&
+		       memcmp(end.addr, &operand->last, sizeof(*end.addr)) <= 0;
+	if (operand->kind == ANY && end.remote)
 		return true;
 	if (!end.vport || (end.remote && end.vport->ambiguous))
-		return end.vport && end.suspect;
-	if ((what->kind == VPORT || what->kind == TAG) && what->within &&
-	    !list_means(what->within, (struct end){.vport = end.vport}))
+		return end.vport && end.ambiguous_matches;
+	if ((operand->kind == VPORT || operand->kind == TAG) && operand->within &&
+	    !list_matches(operand->within, (struct end){.vport = end.vport}))
 		return false;
-	return what->kind == VPORT ? glob(what->pattern, end.vport->name)
-				   : what->kind != TAG || tag_holds(what->tag, end.vport);
+	if (operand->kind == VPORT)
+		return glob(operand->pattern, end.vport->name);
+	if (operand->kind == TAG)
+		return tag_holds(operand->tag, end.vport);
+	return true;
 }
 
 /* A list that is empty, or has only exclusions, starts from `any`. */
-static bool list_means(const struct whats *whats, struct end end)
+static bool list_matches(const struct operands *operands, struct end end)
 {
-	static const struct what any = {.kind = ANY};
-	bool positive = false;
+	static const struct operand any = {.kind = ANY};
+	bool has_inclusions = false;
 
-	for (int i = 0; i < whats->nr; i++)
-		positive |= !whats->list[i].negated;
-	return (positive ? one_means(whats, false, end) : means(&any, end)) &&
-	       !one_means(whats, true, end);
+	if (is_excluded(operands, end))
+		return false;
+	for (int i = 0; i < operands->nr; i++)
+		has_inclusions |= !operands->list[i].negated;
+	if (has_inclusions)
+		return is_included(operands, end);
+	return operand_matches(&any, end);
 }
 
-static struct end remote_end(const struct dfw_addr *addr, bool suspect)
+static struct end remote_end(const struct dfw_addr *addr, bool ambiguous_matches)
 {
-	struct end end = {addr, NULL, true, suspect};
+	struct end end = {addr, NULL, true, ambiguous_matches};
 
 	for (int i = 0; i < nr_vports; i++)
 		if (owns(&vports[i], addr))
@@ -775,17 +794,17 @@ static bool fields_match(const struct rule *rule, uint16_t word)
 static bool rule_matches(const struct rule *rule, const struct random_vport *vport,
 			 enum dfw_direction direction, const struct policy_packet *packet)
 {
-	const struct whats *remote = direction == DFW_IN ? &rule->from : &rule->to;
-	const struct whats *local = direction == DFW_IN ? &rule->to : &rule->from;
+	const struct operands *remote = direction == DFW_IN ? &rule->from : &rule->to;
+	const struct operands *local = direction == DFW_IN ? &rule->to : &rule->from;
 	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
 	const bool denies_vport =
 		denies && direction == DFW_IN &&
-		list_means(local, (struct end){.addr = &packet->local, .vport = vport});
+		list_matches(local, (struct end){.addr = &packet->local, .vport = vport});
 
 	return (rule->direction < 0 || rule->direction == (int)direction) &&
-	       list_means(&rule->applied, (struct end){.vport = vport}) &&
-	       list_means(remote, remote_end(&packet->remote, denies)) &&
-	       (denies_vport || list_means(local, local_end(&packet->local, vport))) &&
+	       list_matches(&rule->applied, (struct end){.vport = vport}) &&
+	       list_matches(remote, remote_end(&packet->remote, denies)) &&
+	       (denies_vport || list_matches(local, local_end(&packet->local, vport))) &&
 	       items_match(&rule->services, packet) && fields_match(rule, packet->fields) &&
 	       field_matches(rule, DFW_FIELD_VLAN, packet->vlan);
 }
@@ -795,7 +814,7 @@ static void decide(const struct random_vport *vport, enum dfw_direction directio
 		   const struct policy_packet *packet, char *name, size_t capacity)
 {
 	for (int tier = 0; tier < model.nr_tiers; tier++) {
-		if (!list_means(&model.confined[tier], (struct end){.vport = vport}))
+		if (!list_matches(&model.confined[tier], (struct end){.vport = vport}))
 			continue;
 		for (int i = 0; i < model.nr_rules[tier]; i++) {
 			const struct rule *rule = &model.rules[tier][i];
@@ -936,7 +955,7 @@ static bool groups_agree(const struct policy *policy)
 		query.vport = end.vport ? &list[end.vport - vports] : NULL;
 		holds = policy_groups_of(policy, &query);
 		for (int group = 0; group < model.nr_groups && good; group++)
-			good = holds && holds[group] == group_means(group, end);
+			good = holds && holds[group] == group_matches(group, end);
 		if (!good)
 			printf("# the groups of %s are wrong\n", hosts[i]);
 	}
@@ -1238,7 +1257,7 @@ static int change_member(const struct policy *policy, struct compiled *compiled,
 }
 
 /* A group has a member once. */
-static bool is_member(int nr, int group, const struct what *prefix)
+static bool is_member(int nr, int group, const struct operand *prefix)
 {
 	for (int i = 0; i < nr; i++)
 		if (model.members[i].group == group &&
@@ -1252,7 +1271,7 @@ static int random_member_change(const struct policy *policy, struct compiled *co
 				struct compiled_changes *changes)
 {
 	int nr = model.nr_members, group;
-	struct what prefix = {.kind = PREFIX};
+	struct operand prefix = {.kind = PREFIX};
 
 	if (model.nr_groups == 0)
 		return 0;
