@@ -16,9 +16,15 @@
 #include "common/system/netlink.h"
 #include "loader/kernel/nft.h"
 
+/* SELinux runs nft in a domain that may read a pipe, but none of dfw's files. cat fills the pipe,
+ * since nft would commit the first half of a transaction if dfwd died while writing it. For the
+ * same reason a failure of cat leaves a syntax error. */
+#define NFT_PIPELINE	  "{ cat \"$0\" || echo '!'; } | nft -f -"
+#define COMMAND_NOT_FOUND 127
+
 static int spawn_nft(char *path, bool quiet)
 {
-	char *arguments[] = {"nft", "-f", path, NULL};
+	char *arguments[] = {"/bin/sh", "-c", NFT_PIPELINE, path, NULL};
 	posix_spawn_file_actions_t actions;
 	int r, status = 0;
 	pid_t child;
@@ -30,6 +36,8 @@ static int spawn_nft(char *path, bool quiet)
 	posix_spawn_file_actions_destroy(&actions);
 	if (r == 0 && waitpid(child, &status, 0) < 0)
 		r = -errno;
+	if (r == 0 && WIFEXITED(status) && WEXITSTATUS(status) == COMMAND_NOT_FOUND)
+		return -ENOENT;
 	if (r == 0 && status)
 		return -EIO;
 	return r;

@@ -76,12 +76,12 @@ int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t 
 		 const posix_spawnattr_t *attributes, char *const arguments[],
 		 char *const environment[])
 {
-	const bool nft = strcmp(file, "nft") == 0;
+	const bool nft = strcmp(file, "/bin/sh") == 0 && strstr(arguments[2], "| nft -f -");
 	char *words[MAX_ARGUMENTS + 1] = {}, paths[MAX_ARGUMENTS][PATH_MAX];
 
 	if (nft)
 		count_call();
-	if (nft && world && run(arguments[2]) < 0)
+	if (nft && world && run(arguments[3]) < 0)
 		return EIO;
 	for (size_t i = 0; arguments[i]; i++) {
 		if (i == MAX_ARGUMENTS)
