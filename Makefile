@@ -235,7 +235,7 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 			$(DESTDIR)$(UNITDIR)/dfw-$$unit@proxmox.service.d/log.conf; \
 	done
 	install -d $(DESTDIR)$(OVS_WANTS)
-	ln -sf ../dfw-guard-ovs.service $(DESTDIR)$(OVS_WANTS)/
+	ln -sf ../dfw-guard-ovs.service ../dfw-ovs-broker.service $(DESTDIR)$(OVS_WANTS)/
 
 uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(SBINDIR)/,$(PROGRAMS)) $(DESTDIR)$(COMPLETIONDIR)/dfwctl
@@ -248,7 +248,7 @@ uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))
 	rm -f $(addprefix $(DESTDIR)$(UNITDIR)/,$(notdir $(patsubst %.in,%,$(UNITS))))
 	rm -f $(DESTDIR)$(UNITDIR)/dfw-*@proxmox.service.d/log.conf
-	rm -f $(DESTDIR)$(OVS_WANTS)/dfw-guard-ovs.service
+	rm -f $(addprefix $(DESTDIR)$(OVS_WANTS)/,dfw-guard-ovs.service dfw-ovs-broker.service)
 
 # debhelper packages the result of `make install`. -d skips the check of build dependencies:
 # tools/deps.sh installs them, without a C++ compiler. xz's usual level would take most of the time.

@@ -17,6 +17,7 @@
 #include "loader/hooks/attach.h"
 #include "loader/kernel/previous.h"
 #include "loader/kernel/namespace.h"
+#include "loader/kernel/ovs.h"
 #include "loader/kernel/pins_lock.h"
 #include "loader/hooks/blocker.h"
 #include "loader/hooks/inspector.h"
@@ -33,12 +34,12 @@ struct arguments {
 	const char *run_dir;
 	const char *state_dir;
 	const char *keep; /* set in the watchdog process that reverts unconfirmed policies */
-	int detach, check, guard;
+	int detach, check, guard, ovs_broker;
 };
 
 static const char usage_text[] =
 	"usage: dfwd [-i INSTANCE] [-c CONFIG] [--run-dir DIR] [--state-dir DIR] [-d]\n"
-	"            [--check | --detach | --guard]\n"
+	"            [--check | --detach | --guard | --ovs-broker]\n"
 	"\n"
 	"The firewall's agent: enforces policy on the vports of this host, in the network\n"
 	"namespace it is started in. Runs in the foreground.\n"
@@ -53,6 +54,7 @@ static const char usage_text[] =
 	"      --check           check the configuration and exit\n"
 	"      --detach          end the enforcement of a dead dfwd of any version, and exit\n"
 	"      --guard           restore the guards of Open vSwitch for a dead dfwd, and exit\n"
+	"      --ovs-broker      connect dfwd to an Open vSwitch that has a user of its own\n"
 	"  -V, --version\n"
 	"  -h, --help\n";
 
@@ -68,6 +70,7 @@ static int parse_dfwd_arguments(int argc, char **argv, struct arguments *argumen
 		{"check", no_argument, &arguments->check, true},
 		{"detach", no_argument, &arguments->detach, true},
 		{"guard", no_argument, &arguments->guard, true},
+		{"ovs-broker", no_argument, &arguments->ovs_broker, true},
 		{WATCHDOG_OPTION, required_argument, NULL, KEEP},
 		{"version", no_argument, NULL, 'V'},
 		{"help", no_argument, NULL, 'h'},
@@ -311,6 +314,10 @@ int main(int argc, char **argv)
 	umask(0077);
 	if (parse_dfwd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;
+	if (arguments.ovs_broker) {
+		ovs_run_broker();
+		return EXIT_FAILURE;
+	}
 	d.loop.epoll = d.signals = -1;
 	instance->name = arguments.instance;
 	snprintf(config, sizeof(config), CONTROL_CONFIG_DIR "/%s.conf", instance->name);

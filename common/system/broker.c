@@ -17,6 +17,7 @@
 
 #include "common/base/arena.h"
 #include "common/system/broker.h"
+#include "common/system/notify.h"
 #include "common/base/log.h"
 #include "common/base/util.h"
 
@@ -192,11 +193,9 @@ int broker_start(const char *const *patterns, int (*confine)(void))
 
 /* ---- The parent ------------------------------------------------------------------------------ */
 
-/* Sends a request to the broker. Returns the descriptor from its reply, or a negative errno. */
-static int ask_broker(enum request_kind kind, const char *path)
+/* Returns the descriptor from a reply, or its negative errno. -ECONNRESET: the broker is gone. */
+static int receive_reply(int broker)
 {
-	char request[1 + PATH_MAX];
-	const size_t bytes = (size_t)snprintf(request, sizeof(request), "%c%s", kind, path);
 	union passed_descriptor passed;
 	int status, fd;
 	struct iovec content = {&status, sizeof(status)};
@@ -204,21 +203,37 @@ static int ask_broker(enum request_kind kind, const char *path)
 			       .msg_iovlen = 1,
 			       .msg_control = &passed,
 			       .msg_controllen = sizeof(passed)};
+	const ssize_t bytes = TEMP_FAILURE_RETRY(recvmsg(broker, &reply, MSG_CMSG_CLOEXEC));
 
-	if (bytes >= sizeof(request))
-		return -ENAMETOOLONG;
-	if (send(broker_socket, request, bytes, MSG_NOSIGNAL) < 0 ||
-	    TEMP_FAILURE_RETRY(recvmsg(broker_socket, &reply, MSG_CMSG_CLOEXEC)) <= 0) {
-		/* Without privileges this process cannot start a new broker, so it must be
-		 * restarted as root. */
-		log_unlimited(LOG_ERR, "cannot go on, since dfw-broker has ended");
-		exit(EXIT_FAILURE);
-	}
+	if (bytes < 0 && errno == EAGAIN)
+		return -EAGAIN;
+	if (bytes <= 0)
+		return -ECONNRESET;
 	if (status < 0)
 		return status;
 	if (reply.msg_flags & MSG_CTRUNC)
 		return -EMFILE;
 	memcpy(&fd, CMSG_DATA(&passed.header), sizeof(fd));
+	return fd;
+}
+
+/* Sends a request to the broker. Returns the descriptor from its reply, or a negative errno. */
+static int ask_broker(enum request_kind kind, const char *path)
+{
+	char request[1 + PATH_MAX];
+	const size_t bytes = (size_t)snprintf(request, sizeof(request), "%c%s", kind, path);
+	int fd = -ECONNRESET;
+
+	if (bytes >= sizeof(request))
+		return -ENAMETOOLONG;
+	if (send(broker_socket, request, bytes, MSG_NOSIGNAL) >= 0)
+		fd = receive_reply(broker_socket);
+	if (fd == -ECONNRESET) {
+		/* Without privileges this process cannot start a new broker, so it must be
+		 * restarted as root. */
+		log_unlimited(LOG_ERR, "cannot go on, since dfw-broker has ended");
+		exit(EXIT_FAILURE);
+	}
 	return fd;
 }
 
@@ -268,4 +283,85 @@ int broker_list(const char *pattern, broker_visitor each, void *data)
 		r = each(path, &status, data);
 	}
 	return r;
+}
+
+/* ---- Connections to another user's sockets --------------------------------------------------- */
+
+/* Returns a non-blocking connection, or a negative errno. */
+static int connect_directly(int type, const char *path)
+{
+	_cleanup_close_ int fd = socket(AF_UNIX, type | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+	struct sockaddr_un address = {.sun_family = AF_UNIX};
+
+	snprintf(address.sun_path, sizeof(address.sun_path), "%s", path);
+	if (fd < 0 || connect(fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+		return -errno;
+	return TAKE_FD(fd);
+}
+
+static int connect_for_client(const char *pattern, const char *path)
+{
+	_cleanup_close_ int file = -1;
+	char same_file[32];
+
+	if (fnmatch(pattern, path, FNM_PATHNAME | FNM_PERIOD) != 0)
+		return -EACCES;
+	/* The folder's owner could otherwise point a link at any socket of the host. */
+	file = open_directly(path, O_PATH | O_NOFOLLOW);
+	if (file < 0)
+		return file;
+	snprintf(same_file, sizeof(same_file), "/proc/self/fd/%d", file);
+	return connect_directly(SOCK_STREAM, same_file);
+}
+
+/* A request is one packet with a path. A client that is silent for a second gets no reply. */
+static void serve_connection(int client, const char *pattern)
+{
+	const struct timeval timeout = {.tv_sec = 1};
+	_cleanup_close_ int fd = -1;
+	char path[PATH_MAX] = "";
+
+	setsockopt(client, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
+	if (recv(client, path, sizeof(path) - 1, 0) <= 0)
+		return;
+	fd = connect_for_client(pattern, path);
+	/* To the client, -EAGAIN means that the reply is still to come. */
+	send_reply(client, fd == -EAGAIN ? -EBUSY : fd);
+}
+
+int broker_serve_connections(const char *address, const char *pattern)
+{
+	_cleanup_close_ int listener = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
+	struct sockaddr_un name = {.sun_family = AF_UNIX};
+
+	snprintf(name.sun_path, sizeof(name.sun_path), "%s", address);
+	unlink(address);
+	if (listener < 0 || bind(listener, (struct sockaddr *)&name, sizeof(name)) < 0 ||
+	    listen(listener, SOMAXCONN) < 0)
+		return fail_errno(-errno, "cannot listen at %s", address);
+	notify("READY=1");
+	for (;;) {
+		_cleanup_close_ int client = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
+
+		if (client >= 0)
+			serve_connection(client, pattern);
+		else if (errno != EINTR && errno != ECONNABORTED)
+			return fail_errno(-errno, "cannot accept a client at %s", address);
+	}
+}
+
+int broker_ask_connection(const char *address, const char *path)
+{
+	_cleanup_close_ int request = connect_directly(SOCK_SEQPACKET, address);
+
+	if (request < 0)
+		return request;
+	if (send(request, path, strlen(path), MSG_NOSIGNAL) < 0)
+		return -errno;
+	return TAKE_FD(request);
+}
+
+int broker_take_connection(int request)
+{
+	return receive_reply(request);
 }

@@ -29,4 +29,16 @@ typedef int (*broker_visitor)(const char *path, const struct stat *status, void 
  * 0, a negative errno, or the first negative result of `each`. */
 int broker_list(const char *pattern, broker_visitor each, void *data);
 
+/* A broker can also be a service of its own, which connects its clients to the Unix sockets of
+ * another user. Its clients never wait for it. */
+
+/* Listens at `address`, and connects each client to the stream socket that it asks for, if that
+ * matches `pattern` and is no symbolic link. Returns only by fail(). */
+int broker_serve_connections(const char *address, const char *pattern);
+/* Asks the broker at `address` for a connection to the socket at `path`. Returns a descriptor for
+ * broker_take_connection(), which becomes readable with the reply, or a negative errno. */
+int broker_ask_connection(const char *address, const char *path);
+/* Returns the non-blocking connection, -EAGAIN before the reply, or another negative errno. */
+int broker_take_connection(int request);
+
 #endif

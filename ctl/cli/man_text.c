@@ -220,7 +220,8 @@ const char man_guards[] =
 	"The rules have the priorities 65534 and 65535 in table 0, and use bit 31 of reg9.\n"
 	"They resubmit the frames of open ports to the other rules.\n"
 	"dfwd needs OpenFlow 1.3 at /run/openvswitch/BR.mgmt; OVS_RUNDIR names another\n"
-	"folder.\n";
+	"folder.\n"
+	"If ovs-vswitchd has a user of its own, dfwd connects through dfw-ovs-broker.service.\n";
 
 const char man_open_vports[] =
 	".SH OPEN VPORTS\n"

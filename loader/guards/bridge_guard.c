@@ -200,6 +200,10 @@ static void note_switch_faults(const struct bridge_guard *guard, struct guard_sc
 					 "Open vSwitch refuses the guard of %s: its `protocols` "
 					 "must include OpenFlow13",
 					 ovs->name);
+		else if (ovs->error == -EACCES)
+			guard_note_fault(scan, key,
+					 "dfwd may not connect to %s: start dfw-ovs-broker.service",
+					 ovs_socket_path(ovs->name, path, sizeof(path)));
 		else if (ovs->error || !ovs->answered)
 			guard_note_fault(scan, key, "Open vSwitch does not answer at %s: %s",
 					 ovs_socket_path(ovs->name, path, sizeof(path)),

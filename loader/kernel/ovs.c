@@ -4,10 +4,12 @@
  * The formats are those of the OpenFlow Switch Specification 1.3, section 7, and of Open vSwitch's
  * extensions in ovs-fields(7) and ovs-actions(7). */
 #include <errno.h>
+#include <limits.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
 #include "common/base/arena.h"
+#include "common/system/broker.h"
 #include "loader/kernel/ovs.h"
 #include "common/base/util.h"
 
@@ -191,11 +193,19 @@ const char *ovs_socket_path(const char *bridge, char *path, size_t bytes)
 	return path;
 }
 
+int ovs_run_broker(void)
+{
+	char pattern[PATH_MAX];
+
+	return broker_serve_connections(OVS_BROKER_SOCKET,
+					ovs_socket_path("*", pattern, sizeof(pattern)));
+}
+
 static void ovs_hang_up(struct ovs *ovs, int error)
 {
 	cleanup_close(&ovs->fd);
 	ovs->error = error;
-	ovs->asking = ovs->fresh = false;
+	ovs->asking = ovs->fresh = ovs->awaits_broker = false;
 	ovs->nr_input = 0;
 }
 
@@ -205,8 +215,15 @@ static int ovs_connect(struct ovs *ovs)
 
 	ovs_socket_path(ovs->name, address.sun_path, sizeof(address.sun_path));
 	ovs->fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-	if (ovs->fd < 0 || connect(ovs->fd, (struct sockaddr *)&address, sizeof(address)) < 0)
+	if (ovs->fd >= 0 && connect(ovs->fd, (struct sockaddr *)&address, sizeof(address)) == 0)
+		return 0;
+	if (errno != EACCES)
 		return -errno;
+	cleanup_close(&ovs->fd);
+	ovs->fd = broker_ask_connection(OVS_BROKER_SOCKET, address.sun_path);
+	if (ovs->fd < 0)
+		return -EACCES;
+	ovs->awaits_broker = true;
 	return 0;
 }
 
@@ -218,19 +235,46 @@ static void ovs_send(struct ovs *ovs, const struct requests *out)
 		ovs_hang_up(ovs, sent < 0 ? -errno : -ENOBUFS);
 }
 
-void ovs_ask(struct ovs *ovs)
+/* Sends a round's requests. On a new connection, a greeting precedes them. */
+static void send_requests(struct ovs *ovs, bool is_new)
 {
 	struct requests out = {};
-	int r = 0;
 
-	if (ovs->asking)
-		return;
-	if (ovs->fd < 0) {
-		r = ovs_connect(ovs);
+	if (is_new) {
 		put_openflow_header(&out, OFPT_HELLO);
 		put_big(&out, 1 << 16 | 8, 4); /* a bitmap of versions follows */
 		put_big(&out, 1 << OPENFLOW_13, 4);
 	}
+	put_requests(&out, (uint64_t)ovs->owner << 32);
+	ovs_send(ovs, &out);
+}
+
+/* Continues the round on the connection that the broker passes, once its reply has come. */
+static void take_brokers_connection(struct ovs *ovs)
+{
+	const int fd = broker_take_connection(ovs->fd);
+
+	if (fd == -EAGAIN)
+		return;
+	if (fd < 0) {
+		ovs_hang_up(ovs, fd);
+		return;
+	}
+	close(ovs->fd);
+	ovs->fd = fd;
+	ovs->awaits_broker = false;
+	send_requests(ovs, true);
+}
+
+void ovs_ask(struct ovs *ovs)
+{
+	const bool is_new = ovs->fd < 0;
+	int r = 0;
+
+	if (ovs->asking)
+		return;
+	if (is_new)
+		r = ovs_connect(ovs);
 	ovs->coming =
 		(struct ovs_ports){.items = ovs->coming.items, .capacity = ovs->coming.capacity};
 	/* Add the pseudo-port on which packets from an OpenFlow controller arrive. It needs a rule
@@ -241,10 +285,10 @@ void ovs_ask(struct ovs *ovs)
 		ovs_hang_up(ovs, r);
 		return;
 	}
-	put_requests(&out, (uint64_t)ovs->owner << 32);
 	ovs->asking = true;
 	ovs->fresh = false;
-	ovs_send(ovs, &out);
+	if (!ovs->awaits_broker)
+		send_requests(ovs, is_new);
 }
 
 void ovs_write(struct ovs *ovs, bool guarded)
@@ -372,8 +416,12 @@ static int receive_openflow(struct ovs *ovs)
 bool ovs_read(struct ovs *ovs)
 {
 	const struct ovs_ports previous = ovs->ports;
-	int r = ovs->fd < 0 ? -EAGAIN : 0;
+	int r = 0;
 
+	if (ovs->awaits_broker)
+		take_brokers_connection(ovs);
+	if (ovs->fd < 0 || ovs->awaits_broker)
+		return false;
 	while (r == 0)
 		r = receive_openflow(ovs);
 	if (r < 0 && r != -EAGAIN)

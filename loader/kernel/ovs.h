@@ -18,7 +18,12 @@
  *	priority=65534, reg9[31]=0              drop
  *
  * A round is ovs_ask(), ovs_read() until it returns true, and ovs_write(). No call blocks.
+ *
+ * If ovs-vswitchd has a user of its own, only that user and CAP_DAC_OVERRIDE may connect. dfwd
+ * lacks the capability, and gets its connection from a broker that has no other.
  */
+
+#define OVS_BROKER_SOCKET "/run/dfw-ovs/broker"
 
 struct ovs_port {
 	uint32_t number;
@@ -35,11 +40,12 @@ struct ovs_ports {
 
 struct ovs {
 	char name[DEVICE_NAME_LEN];
-	uint32_t owner; /* the upper half of our rules' cookies; the lower half is the port */
-	int fd;		/* -1: not connected */
-	int error;	/* the negative errno of the latest round, or 0 */
-	bool asking;	/* replies from the switch are outstanding */
-	bool fresh;	/* `ports` was just read, and ovs_write() has not acted on it yet */
+	uint32_t owner;	    /* the upper half of our rules' cookies; the lower half is the port */
+	int fd;		    /* -1: not connected */
+	int error;	    /* the negative errno of the latest round, or 0 */
+	bool awaits_broker; /* `fd` leads to the broker, which has not replied yet */
+	bool asking;	    /* replies from the switch are outstanding */
+	bool fresh;	    /* `ports` was just read, and ovs_write() has not acted on it yet */
 	/* the switch has answered at least once, so `ports` is filled, if perhaps stale */
 	bool answered;
 	struct ovs_ports ports, coming;
@@ -53,6 +59,9 @@ void ovs_free(struct ovs *ovs);
 /* Writes the path of the bridge's socket, of at most `bytes`, and returns it. As for Open vSwitch's
  * own tools, OVS_RUNDIR overrides the folder. */
 const char *ovs_socket_path(const char *bridge, char *path, size_t bytes);
+
+/* Runs the broker. Returns only by fail(). */
+int ovs_run_broker(void);
 
 /* Asks for the ports and our rules, unless a round has begun. Connects if necessary. */
 void ovs_ask(struct ovs *ovs);
