@@ -210,6 +210,8 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 	install -D -m 0644 -t $(DESTDIR)$(MANDIR)/man8 docs/man/*.8
 	install -D -m 0755 -t $(DESTDIR)$(DATADIR)/hooks $(HOOKS)
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/hooks contrib/hooks/dfw_hooks.py
+	install -D -m 0755 -t $(DESTDIR)$(DATADIR)/selinux contrib/selinux/module
+	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/selinux contrib/selinux/dfw.cil
 	install -D -m 0755 -t $(DESTDIR)$(DATADIR) contrib/qemu/dfw-migrate
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR) contrib/bpftool/dfw.jq
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/console $(B)/console/*
@@ -242,7 +244,7 @@ uninstall: ## remove the installed files
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man5/,$(notdir $(wildcard docs/man/*.5)))
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man7/,$(notdir $(wildcard docs/man/*.7)))
 	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,hooks fail2ban dfw-migrate monitoring console)
-	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq suricata vscode)
+	rm -rf $(addprefix $(DESTDIR)$(DATADIR)/,api.schema.json dfw.jq selinux suricata vscode)
 	rm -f $(DESTDIR)$(ZSHDIR)/_dfwctl $(DESTDIR)$(FISHDIR)/dfwctl.fish
 	rm -f $(addprefix $(DESTDIR)$(VIMDIR)/,ftdetect/dfw.vim syntax/dfw.vim)
 	rm -f $(addprefix $(DESTDIR)$(MANDIR)/man8/,$(notdir $(wildcard docs/man/*.8)))

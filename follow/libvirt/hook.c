@@ -4,12 +4,20 @@
 
 #include <dfw/maps.h>
 
+#include "ops/status/selinux.h"
 #include "ops/vports/hook_scripts.h"
 #include "common/base/file.h"
-#include "common/system/broker.h"
 #include "follow/libvirt/hook.h"
+#include "follow/libvirt/hook_trial.h"
 
-#define HOOK_MODE 0755
+#define WRAPPER_TITLE "# Runs dfw's hook, unless dfw has been uninstalled.\n"
+/* env lets SELinux change to the script's domain, and AppArmor leave libvirtd's profile. The test
+ * is for the folder, since the script must not be skipped if it is lost or unreadable. */
+#define WRAPPER_END                                                                                \
+	"# If any other call failed, libvirtd would destroy a running guest.\n"                    \
+	"case $2 in prepare | start | migrate | restore | release | trial) ;; *) exit 0 ;; esac\n" \
+	"[ ! -d \"${hook%/*}\" ] || exec /usr/bin/env \"$hook\" \"$@\"\n"
+#define WRAPPER_END_OF_0_7 "[ ! -e \"$hook\" ] || exec " HOOK_SCRIPTS_PYTHON " \"$hook\" \"$@\"\n"
 
 /* ---- Recognising ----------------------------------------------------------------------------- */
 
@@ -39,17 +47,9 @@ const char *libvirt_hook_find_link(const struct platform_files *hooks)
 	return NULL;
 }
 
-enum selinux_mode libvirt_hook_selinux_mode(void)
+bool libvirt_hook_is_forbidden(const char *path)
 {
-	_cleanup_close_ int fd = broker_open(SELINUX_ENFORCE_FILE, 0);
-	char enforces;
-
-	if (fd == -ENOENT)
-		return SELINUX_DISABLED;
-	/* If the file cannot be read, it is SELinux that forbids it. */
-	if (fd < 0 || read(fd, &enforces, 1) != 1 || enforces != '0')
-		return SELINUX_ENFORCING;
-	return SELINUX_PERMISSIVE;
+	return selinux_current_mode() == SELINUX_ENFORCING && !hook_file_has_label(path);
 }
 
 /* ---- The wrapper ----------------------------------------------------------------------------- */
@@ -76,32 +76,34 @@ static const char *wrapper_text(struct arena *arena, struct follow *follow, cons
 	struct memory_stream stream;
 	FILE *out = memory_stream_open(&stream);
 
-	fputs("#!/bin/sh\n# Runs dfw's hook, unless dfw has been uninstalled.\n", out);
+	fputs("#!/bin/sh\n" WRAPPER_TITLE, out);
 	if (by_setup)
 		fputs(setup_mark(arena, follow), out);
 	if (!streq(follow_instance(follow), DFW_DEFAULT_INSTANCE))
 		fprintf(out, "export DFW_HOOK_INSTANCE=%s\n", follow_instance(follow));
 	fprintf(out, "hook='%s/libvirt'\n", scripts);
-	fputs("[ ! -e \"$hook\" ] || exec " HOOK_SCRIPTS_PYTHON " \"$hook\" \"$@\"\n", out);
+	fputs(WRAPPER_END, out);
 	return memory_stream_close(&stream, arena);
 }
 
-/* The file has its mode before its name, since libvirt skips a hook that is not executable. */
-static int write_executable(const char *path, const char *text)
+/* Rewrites a wrapper with its label and the present WRAPPER_END. The operator's additions stay. */
+static int renew_wrapper(struct arena *arena, const char *path, const char *text)
 {
-	_cleanup_prepared_ struct prepared_file file = {};
-	const int r = file_prepare(path, text, strlen(text), &file);
+	const char *old_end = strstr(text, WRAPPER_END_OF_0_7);
+	int r;
 
+	if (old_end)
+		text = arena_printf(arena, "%.*s%s%s", (int)(old_end - text), text, WRAPPER_END,
+				    old_end + strlen(WRAPPER_END_OF_0_7));
+	r = hook_file_write(path, text);
 	if (r < 0)
-		return r;
-	if (chmod(file.temporary, HOOK_MODE) < 0)
-		return -errno;
-	return file_commit(&file);
+		return fail_errno(r, "cannot write %s", path);
+	return 0;
 }
 
 static int replace_link(const char *path, const char *text)
 {
-	const int r = write_executable(path, text);
+	const int r = hook_file_write(path, text);
 
 	if (r < 0)
 		return fail_errno(r, "cannot replace the link %s", path);
@@ -117,9 +119,9 @@ static int add_wrapper(struct arena *arena, struct follow *follow, const char *t
 	if (access(path, F_OK) == 0)
 		return fail(-EEXIST, "%s does not run dfw's hook: rename or remove it", path);
 	if (access(folder, F_OK) < 0)
-		r = directory_make(folder, HOOK_MODE);
+		r = directory_make(folder, 0755);
 	if (r == 0)
-		r = write_executable(path, text);
+		r = hook_file_write(path, text);
 	if (r < 0)
 		return fail_errno(r, "cannot write %s", path);
 	printf("The hook is installed as %s. Restart libvirtd or virtqemud, so that it is used:\n"
@@ -128,37 +130,43 @@ static int add_wrapper(struct arena *arena, struct follow *follow, const char *t
 	return 0;
 }
 
+/* Returns the path of a hook that libvirt runs, and that runs dfw's script, or NULL. */
+static const char *find_active_hook(const struct platform_files *hooks)
+{
+	dict_for_each (file, &hooks->by_path)
+		if (libvirt_hook_runs_dfw(file) && access(dict_key(file), X_OK) == 0)
+			return dict_key(file);
+	return NULL;
+}
+
 int libvirt_hook_install(struct follow *follow, const struct platform_files *hooks, bool by_setup)
 {
 	_cleanup_arena_ struct arena arena = {};
-	const char *link_path = libvirt_hook_find_link(hooks);
-	const enum selinux_mode selinux = libvirt_hook_selinux_mode();
+	const char *link_path = libvirt_hook_find_link(hooks), *text;
+	const char *active = find_active_hook(hooks);
+	const struct platform_file *file = active ? dict_get(&hooks->by_path, active) : NULL;
 	char scripts[PATH_MAX];
-	int r;
+	int r = 0;
 
-	if (selinux == SELINUX_ENFORCING)
-		return fail(-EOPNOTSUPP,
-			    "SELinux is enforcing, and forbids libvirtd to run dfw's hook: "
-			    "libvirtd would start no guest, and destroy the running ones at its "
-			    "restart");
-	r = hook_scripts_find(scripts);
+	/* This makes a wrapper safe for the running guests, so it depends on no trial. */
+	if (file && mentions(file, WRAPPER_TITLE))
+		r = renew_wrapper(&arena, active, file->text);
+	if (r == 0)
+		r = hook_scripts_find(scripts);
 	if (r < 0)
 		return r;
-	if (selinux == SELINUX_PERMISSIVE)
-		puts("Warning: remove the hook before you let SELinux enforce. Otherwise libvirtd "
-		     "starts\n"
-		     "no guest, and destroys the running ones at its restart.");
-	if (strchr(scripts, '\''))
+	if (strpbrk(scripts, "'="))
 		return fail(-EINVAL, "%s: this folder has an odd name", scripts);
+	text = wrapper_text(&arena, follow, scripts, by_setup && !link_path);
+	r = hook_trial(follow_setting(follow, "etc", LIBVIRT_ETC), scripts, text);
+	if (r < 0)
+		return r;
 	if (link_path)
-		return replace_link(link_path, wrapper_text(&arena, follow, scripts, false));
-	dict_for_each (file, &hooks->by_path) {
-		if (!libvirt_hook_runs_dfw(file) || access(dict_key(file), X_OK) < 0)
-			continue;
-		printf("%s runs dfw's hook already.\n", dict_key(file));
-		return 0;
-	}
-	return add_wrapper(&arena, follow, wrapper_text(&arena, follow, scripts, by_setup));
+		return replace_link(link_path, text);
+	if (!active)
+		return add_wrapper(&arena, follow, text);
+	printf("%s runs dfw's hook already.\n", active);
+	return 0;
 }
 
 int libvirt_hook_remove(struct follow *follow)

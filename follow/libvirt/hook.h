@@ -6,27 +6,26 @@
  * the script contrib/hooks/libvirt. A symbolic link does not do: AppArmor judges its target, and
  * libvirtd's profile lets it run nothing in /usr/share.
  *
+ * libvirtd destroys a running guest if the call "reconnect" or "started" fails. So the wrapper
+ * answers these itself, and has an SELinux label that libvirtd may run without dfw's policy module.
+ *
  * `hooks` are the files of both places. */
 
 #include "follow/core/files.h"
 
-#define LIBVIRT_ETC	     "/etc/libvirt"
-#define SELINUX_ENFORCE_FILE "/sys/fs/selinux/enforce"
-
-enum selinux_mode { SELINUX_DISABLED, SELINUX_PERMISSIVE, SELINUX_ENFORCING };
+#define LIBVIRT_ETC "/etc/libvirt"
 
 /* Whether the file is dfw's script or a wrapper of it, which may be the operator's own. */
 bool libvirt_hook_runs_dfw(const struct platform_file *file);
 /* Returns the path of a hook that is a symbolic link to dfw's script, or NULL. */
 const char *libvirt_hook_find_link(const struct platform_files *hooks);
-/* Returns SELinux's present mode. While it enforces, each call of the hook fails, and libvirtd
- * destroys a running guest if the call "reconnect" does. */
-enum selinux_mode libvirt_hook_selinux_mode(void);
+/* Whether SELinux is enforcing, and the hook at `path` lacks the wrapper's label. */
+bool libvirt_hook_is_forbidden(const char *path);
 
 /* Makes libvirt run dfw's script, and tells the operator how. If a hook does so already, no second
- * one is added, and a link is replaced where it is. With `by_setup`, a new file is marked for
- * libvirt_hook_remove(). Returns 0 or fail(); -ENOENT: the script could not run on this host;
- * -EOPNOTSUPP: SELinux is enforcing. */
+ * one is added: a link is replaced where it is, and an older wrapper is brought up to date. With
+ * `by_setup`, a new file is marked for libvirt_hook_remove(). Returns 0 or fail(); -ENOENT: the
+ * script could not run on this host; -EOPNOTSUPP: the trial has failed. */
 int libvirt_hook_install(struct follow *follow, const struct platform_files *hooks, bool by_setup);
 /* Removes the wrapper if the setup of this instance has added it. Returns 0 or fail(). */
 int libvirt_hook_remove(struct follow *follow);

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <sys/inotify.h>
 
+#include "ops/status/selinux.h"
 #include "common/system/broker.h"
 #include "follow/libvirt/hook.h"
 #include "follow/libvirt/libvirt.h"
@@ -19,7 +20,7 @@ struct libvirt {
 	struct platform_files networks;
 	char hook_patterns[2][PATH_MAX];
 	struct platform_files hooks;
-	bool is_hook_forbidden; /* it is installed, and SELinux is enforcing */
+	bool is_hook_forbidden; /* by SELinux */
 	const char *all_patterns[LIBVIRT_FOLDERS + 5];
 	struct arena host_arena;
 	struct libvirt_host host;
@@ -114,17 +115,20 @@ static int read_hooks(struct libvirt *libvirt)
 
 static void look_for_hook(struct libvirt *libvirt)
 {
-	bool has_hook = false, is_forbidden;
+	bool has_hook = false, is_forbidden = false;
 
 	if (read_hooks(libvirt) < 0)
 		failure_forget();
 	if (libvirt->hooks.changed)
 		libvirt->domains.changed = true; /* for put_hook_warnings() */
 	libvirt->hooks.changed = false;
-	dict_for_each (file, &libvirt->hooks.by_path)
-		if (libvirt_hook_runs_dfw(file))
-			has_hook = true;
-	is_forbidden = has_hook && libvirt_hook_selinux_mode() == SELINUX_ENFORCING;
+	dict_for_each (file, &libvirt->hooks.by_path) {
+		if (!libvirt_hook_runs_dfw(file))
+			continue;
+		has_hook = true;
+		if (libvirt_hook_is_forbidden(dict_key(file)))
+			is_forbidden = true;
+	}
 	if (is_forbidden != libvirt->is_hook_forbidden)
 		libvirt->domains.changed = true;
 	libvirt->is_hook_forbidden = is_forbidden;
@@ -204,13 +208,15 @@ static void put_hook_warnings(struct follow *follow, const struct libvirt *libvi
 	struct follow_object object = {};
 
 	dict_for_each (file, &libvirt->hooks.by_path)
-		if (libvirt->is_hook_forbidden && libvirt_hook_runs_dfw(file))
+		if (libvirt_hook_runs_dfw(file) && libvirt_hook_is_forbidden(dict_key(file)))
 			strings_add(
 				&arena, &object.errors,
 				arena_printf(
 					&arena,
-					"SELinux forbids libvirtd to run %s: remove it before "
-					"libvirtd restarts, or that destroys the running guests",
+					"SELinux forbids libvirtd to run %s, so its restart would "
+					"destroy the running guests: run `dfw-follow libvirt "
+					"--hook`, "
+					"or give a hook of your own the type bin_t",
 					dict_key(file)));
 	if (path && !libvirt->is_hook_forbidden)
 		strings_add(&arena, &object.warnings,
@@ -299,8 +305,8 @@ static int libvirt_hook(struct follow *follow, void *state)
 	return install_hook(follow, state, false);
 }
 
-/* The follower works without the hook, so a host without Python, or with SELinux, gets only a
- * warning. */
+/* The follower works without the hook, so a host without Python, or where its trial fails, gets
+ * only a warning. */
 static int libvirt_setup(struct follow *follow, void *state)
 {
 	const int r = install_hook(follow, state, true);

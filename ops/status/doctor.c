@@ -2,6 +2,7 @@
 /* Gathers the state of all hosts, for problems.c to diagnose. */
 #include "ops/rpc/instance.h"
 #include "ops/status/problems.h"
+#include "ops/status/selinux.h"
 
 /* Marks the result as incomplete if `r` is an error. Unreachable daemons and hosts are skipped,
  * since they are already listed as problems. */
@@ -71,6 +72,8 @@ int doctor_check(const struct dfw_context *context, struct arena *arena,
 			check_drift(&answering, here);
 		check_uplinks(&answering, here);
 	}
+	if (!arguments->quick)
+		judge_selinux(here);
 	problems_sort(result);
 	if (r < 0)
 		return DOCTOR_WITHOUT_DFWD;

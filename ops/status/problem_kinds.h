@@ -184,6 +184,9 @@
 	  "traffic is not filtered as the platform wants; correct the cause there") \
 	X(FOLLOWER_WARNING, "follower-warning", false, \
 	  "correct the object on its platform; see dfw-follow(8)") \
+	X(SELINUX, "selinux", false, \
+	  "`dfw-follow libvirt --hook` loads the module, labels dfw's files and tries the hook; " \
+	  "only `dfwctl doctor` on the host itself tests this") \
 	X(FEED_STALE, "feed-stale", false, "fix the cause, and run `dfwctl feed update` there") \
 	X(DRIFT, "drift", true, \
 	  "restart dfwd, and find the program that has changed the kernel's maps") \

@@ -84,6 +84,7 @@ sed 's|"$1" = remove|"$1" = 0|; s|purge the package, or run|run|
 
 %post
 systemd-sysusers dfw.conf || :
+/usr/share/dfw/selinux/module load || :
 if [ "$1" = 1 ]; then
     rm -rf /var/lib/dfw/.removed
     systemctl preset dfwd.service dfw-guard.service dfw-guard-ovs.service || :
@@ -93,7 +94,18 @@ fi
 
 # The new daemon takes over within a second; the kernel goes on meanwhile.
 %posttrans
-systemctl try-restart 'dfwd*.service' 'dfw-follow@*.service' || :
+systemctl try-restart 'dfwd*.service' 'dfw-follow@*.service' dfw-ovs-broker.service || :
+# An older wrapper passes on the calls whose failure destroys a running guest.
+hook=/etc/libvirt/hooks/qemu.d/dfw
+[ ! -x $hook ] || ! grep -q "^# Runs dfw's hook" $hook || dfw-follow libvirt --hook >/dev/null || :
+
+# Without the module, a relabelling would leave a hook that libvirtd may not run.
+%postun
+hook=/etc/libvirt/hooks/qemu.d/dfw
+if [ "$1" = 0 ]; then
+    ! grep -qs "^# Runs dfw's hook" $hook || rm $hook
+    ! semodule --list-modules 2>/dev/null | grep -qx dfw || semodule --remove dfw || :
+fi
 
 %post sync
 systemd-sysusers dfw-sync.conf || :

@@ -1057,6 +1057,10 @@ static void test_command_line(void)
 #define MAIN_HOOK     "h0/hooks/qemu"
 #define OWN_HOOK      "h0/hooks/qemu.d/dfw"
 #define OTHER_PROGRAM "#!/bin/sh\nlogger -n dfw1.example.org\n"
+#define OLD_WRAPPER                                                         \
+	"#!/bin/sh\n# Runs dfw's hook, unless dfw has been uninstalled.\n"  \
+	"export DFW_HOOK_STRICT=yes\nhook='/usr/share/dfw/hooks/libvirt'\n" \
+	"[ ! -e \"$hook\" ] || exec /usr/bin/python3 \"$hook\" \"$@\"\n"
 
 /* dfw-follow looks for the hooks near its own file. */
 static const char *own_file = "selftests/dfw-follow";
@@ -1117,6 +1121,32 @@ static bool soon_warns_of_hook(const char *command, bool wanted)
 	return or_show(false, command);
 }
 
+static const char *denial(time_t age, const char *program)
+{
+	return text("type=AVC msg=audit(%lld.123:7): avc:  denied  { read } for comm=\"%s\"\n",
+		    (long long)(time(NULL) - age), program);
+}
+
+static void check_doctor_on_selinux(void)
+{
+	on(0);
+	CHECK(directory_make("/etc/libvirt", 0755) == 0);
+	CHECK(directory_make("/var/log/audit", 0755) == 0);
+	CHECK(writes("/var/log/audit/audit.log",
+		     text("%s%s%s", denial(7200, "dfwd"), denial(9, "dfwctl"), denial(5, "sshd"))));
+	dfwctl("doctor");
+	CHECK(has_words(printed, "lacks the policy module dfw"));
+	CHECK(has_words(printed, "last hour: 1.*dfwctl"));
+
+	on(0);
+	CHECK(directory_make("/sys/fs/selinux/booleans", 0755) == 0);
+	CHECK(writes("/sys/fs/selinux/booleans/virt_use_dfw", "1 1"));
+	CHECK(writes("/var/log/audit/audit.log", denial(5, "sshd")));
+	dfwctl("doctor");
+	CHECK(!has_words(printed, "SELinux"));
+	on(0);
+}
+
 static void test_libvirt_hook(void)
 {
 	begin_platform(LIBVIRT);
@@ -1147,18 +1177,25 @@ static void test_libvirt_hook(void)
 		check_link_is_replaced(MAIN_HOOK, OWN_HOOK);
 		check_link_is_replaced(OWN_HOOK, MAIN_HOOK);
 	}
-	TEST("while SELinux enforces, the hook is refused, and the setup does without it")
+	TEST("the wrapper of 0.7 is renewed, and keeps the operator's additions")
+	{
+		put_hook(OWN_HOOK, OLD_WRAPPER);
+		CHECK(follower_ends(0, "--hook", 0, "already"));
+		CHECK(hook_has(OWN_HOOK, "exit 0") && hook_has(OWN_HOOK, "DFW_HOOK_STRICT"));
+		CHECK(!hook_has(OWN_HOOK, "python3"));
+	}
+	TEST("under SELinux without the module, the hook is refused, and the setup does without it")
 	{
 		put_file(OWN_HOOK, NULL);
 		set_selinux("1");
-		CHECK(follower_ends(0, "--hook", 1, "SELinux is enforcing*destroy"));
-		CHECK(follower_ends(0, "--setup", 0, "Warning*SELinux is enforcing"));
+		CHECK(follower_ends(0, "--hook", 1, "module dfw cannot be loaded"));
+		CHECK(follower_ends(0, "--setup", 0, "Warning*module dfw cannot be loaded"));
 		CHECK(!directory_has(root, OWN_HOOK));
 	}
-	TEST("a permissive SELinux gets the hook, and status names it once SELinux enforces")
+	TEST("status names a hook without its label once SELinux enforces")
 	{
 		set_selinux("0");
-		CHECK(follower_ends(0, "--hook", 0, "Warning*SELinux*" OWN_HOOK));
+		put_hook(OWN_HOOK, OLD_WRAPPER);
 		start_follower(0);
 		CHECK(soon_warns_of_hook("status", false));
 		set_selinux("1");
@@ -1167,7 +1204,11 @@ static void test_libvirt_hook(void)
 		put_file(OWN_HOOK, NULL);
 		CHECK(soon_warns_of_hook("status", false));
 		stop_follower(0);
-		set_selinux("0");
+	}
+	TEST("doctor names a missing module, and the recent denials that concern dfw")
+	{
+		check_doctor_on_selinux();
+		CHECK(unlink("/sys/fs/selinux/enforce") == 0);
 	}
 	TEST("a hook that could not run is not installed")
 	{

@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Tests which migrations the hook for libvirt refuses. The cluster is real; the test plays libvirt.
+# Tests which migrations the hook for libvirt refuses, and what it answers when it is broken. The
+# cluster is real; the test plays libvirt.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
@@ -66,3 +67,49 @@ END
         because "on $1: $(cat "$TMP/out")"
 }
 it "the hook accepts the first restart of a dead host's guest" ha_restart
+
+# The calls of https://libvirt.org/hooks.html. libvirtd ignores the status of "release".
+REFUSING=("prepare begin" "start begin" "migrate begin" "restore begin")
+HARMLESS=("started begin" "reconnect begin" "attach begin" "stopped end")
+WRAPPER=$TMP/etc/hooks/qemu.d/dfw
+SCRIPTS=$TMP/share/dfw/hooks
+
+installs_copy() {
+    mkdir -p "$TMP"/{sbin,share/dfw,etc/hooks} && cp "$BUILD/dfw-follow" "$TMP/sbin/" &&
+        cp -r "$ROOT/contrib/hooks" "$SCRIPTS" &&
+        saying "$TMP/sbin/dfw-follow" -i "${HOST_INSTANCE[b]}" libvirt --hook "etc=$TMP/etc"
+}
+# calls HOOK "OPERATION PART"
+# shellcheck disable=SC2086
+calls() {
+    DFW_HOOK_SETTINGS=$TMP/settings DFW_HOOK_LOG=$TMP/no-log DFW_HOOK_DFWCTL=$DFWCTL \
+        "$1" vm1 $2 - <<<"<domain><name>vm1</name></domain>" >"$TMP/out" 2>&1
+}
+all_pass() {
+    local call
+    for call in "${@:2}"; do
+        calls "$1" "$call" || because "$call: $(<"$TMP/out")" || return 1
+    done
+}
+fails_closed() {
+    local call
+    all_pass "$1" "${HARMLESS[@]}" || return 1
+    for call in "${REFUSING[@]}"; do
+        ! calls "$1" "$call" || because "$call passes" || return 1
+    done
+}
+must "a copy of the hook is installed" installs_copy
+it "a sound hook passes each call" all_pass "$WRAPPER" "${REFUSING[@]}" "${HARMLESS[@]}"
+bad_settings() {
+    printf '# \xff\n' >"$TMP/settings" && fails_closed "$WRAPPER" &&
+        fails_closed "$SCRIPTS/libvirt" && rm "$TMP/settings"
+}
+it "with unreadable settings no guest comes, and no running guest ends" bad_settings
+broken_script() { echo 'not Python' >"$SCRIPTS/libvirt" && fails_closed "$WRAPPER"; }
+it "...likewise with a broken script" broken_script
+no_python() { echo '#!/no/python3' >"$SCRIPTS/libvirt" && fails_closed "$WRAPPER"; }
+it "...likewise without Python" no_python
+lost_script() { rm "$SCRIPTS/libvirt" && fails_closed "$WRAPPER"; }
+it "...likewise with a lost script" lost_script
+uninstalled() { rm -r "$SCRIPTS" && all_pass "$WRAPPER" "${REFUSING[@]}" "${HARMLESS[@]}"; }
+it "each call passes once dfw is uninstalled" uninstalled

@@ -29,9 +29,9 @@ PER_PROCESS struct world *world;
 static PER_PROCESS int64_t *calls_left;
 
 static const char *const folders[] = {
-	"/sys/fs/bpf",	  "/sys/kernel/btf", "/run/dfw",     "/var/lib/dfw",
-	"/etc/dfw",	  "/etc/default",    "/run/systemd", "/proc/sys/net/bridge",
-	"/sys/fs/selinux"};
+	"/sys/fs/bpf",	   "/sys/kernel/btf", "/run/dfw",     "/var/lib/dfw",
+	"/etc/dfw",	   "/etc/default",    "/run/systemd", "/proc/sys/net/bridge",
+	"/sys/fs/selinux", "/var/log/audit",  "/etc/libvirt"};
 #define NR_FOLDERS (sizeof(folders) / sizeof(folders[0]))
 
 const char *kernel_path(const char *path, char *buffer)

@@ -83,6 +83,9 @@ int posix_spawnp(pid_t *pid, const char *file, const posix_spawn_file_actions_t 
 		count_call();
 	if (nft && world && run(arguments[3]) < 0)
 		return EIO;
+	/* No world may change this machine's SELinux policy. */
+	if (strstr(file, "/selinux/module"))
+		return ENOENT;
 	for (size_t i = 0; arguments[i]; i++) {
 		if (i == MAX_ARGUMENTS)
 			return E2BIG;
