@@ -16,7 +16,7 @@
 #     place, and brings its libraries
 # guest.sh boot FILE [QEMU OPTION]..
 #     boots it: console on stdin and stdout; ends when SCRIPT does. The process becomes qemu, so the
-#     caller knows its number
+#     caller knows its number. DFW_GUEST_APPEND adds to an x86 kernel's command line
 # guest.sh accel
 #     prints the value for -accel of qemu-system-x86_64
 #
@@ -194,7 +194,7 @@ boot() {
         -nodefaults -no-user-config -display none -no-reboot \
         -serial stdio -kernel "$KERNEL" -initrd "$file" \
         -append "console=ttyS0 quiet loglevel=4 panic=-1 no_timer_check mitigations=off nokaslr \
-            tsc=unstable clocksource=hpet norandmaps cryptomgr.notests" \
+            tsc=unstable clocksource=hpet norandmaps cryptomgr.notests ${DFW_GUEST_APPEND:-}" \
         "$@"
 }
 
