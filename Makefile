@@ -216,7 +216,7 @@ install: all ## install binaries, man pages, completion and units (DESTDIR, PREF
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR) contrib/bpftool/dfw.jq
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/console $(B)/console/*
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/monitoring contrib/monitoring/*
-	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/fail2ban contrib/fail2ban/dfw.conf
+	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/fail2ban contrib/fail2ban/*.conf
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/suricata contrib/suricata/*
 	install -D -m 0644 -t $(DESTDIR)$(VIMDIR)/ftdetect contrib/editors/dfw.vim
 	install -D -m 0644 -t $(DESTDIR)$(DATADIR)/vscode contrib/editors/package.json

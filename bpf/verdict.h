@@ -360,6 +360,29 @@ static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reaso
 		event_packet(p, type, reason, flow);
 }
 
+/* Reserves and fills the event of a flow that no packet has caused. Returns NULL if it is lost. */
+static __always_inline struct dfw_event *event_of_flow(__u32 slot, __u32 type,
+						       const struct dfw_flow_key *key,
+						       const struct dfw_flow *flow)
+{
+	struct dfw_event *event = event_reserve(slot, sizeof(*event));
+
+	if (!event) {
+		event_lost();
+		return NULL;
+	}
+	__builtin_memset(event, 0, sizeof(*event));
+	event->time_ns = context_now_ns();
+	event->slot = slot;
+	event->generation = flow->generation;
+	event->type = type;
+	event->direction = flow->initiator;
+	event->action = DFW_ACTION_ALLOW;
+	event->key = *key;
+	event_describe_flow(event, flow);
+	return event;
+}
+
 /* Reports the end of a locked flow that has expired, or is evicted. A single request with its reply
  * ends half-open, since the client sends nothing that would confirm the flow. Other half-open flows
  * are only counted when they are evicted: a flood would fill the ring with them. */
@@ -379,20 +402,44 @@ DFW_STEP int event_flow_ended(__u32 slot, const struct dfw_flow_key *key,
 			__sync_fetch_and_add(&state->flows_unreported, 1);
 		return 0;
 	}
-	event = event_reserve(slot, sizeof(*event));
-	if (!event) {
-		event_lost();
+	if (!event_heard(DFW_EVENT_FLOW_CLOSED))
 		return 0;
+	event = event_of_flow(slot, DFW_EVENT_FLOW_CLOSED, key, flow);
+	if (!event)
+		return 0;
+	event->evicted = is_evicted;
+	event_submit(event);
+	return 0;
+}
+
+static __always_inline __u64 excess_over(__u64 count, __u64 other)
+{
+	return count > other ? count - other : 0;
+}
+
+/* Reports the counts that another host's copy of a flow is about to bring, so that this host does
+ * not export them again. `here` is the locked flow that it is merged into, or NULL. */
+DFW_STEP int event_flow_copied(const struct dfw_vport_config *config,
+			       const struct dfw_flow_key *key, const struct dfw_flow *theirs,
+			       const struct dfw_flow *here)
+{
+	struct dfw_event *event;
+
+	/* In an upgrade the flows come from this host. */
+	if (!config || !key || !theirs || config->flags & DFW_VPORT_JOINING ||
+	    dfw_key_is_auxiliary(key) || !event_heard(DFW_EVENT_FLOW_COPIED))
+		return 0;
+	event = event_of_flow(config->slot, DFW_EVENT_FLOW_COPIED, key, theirs);
+	if (!event)
+		return 0;
+	if (here) {
+		event->type = DFW_EVENT_FLOW_MERGED;
+		for (int leg = 0; leg < DFW_LEGS; leg++) {
+			event->packets[leg] =
+				excess_over(event->packets[leg], here->legs[leg].packets);
+			event->bytes[leg] = excess_over(event->bytes[leg], here->legs[leg].bytes);
+		}
 	}
-	__builtin_memset(event, 0, sizeof(*event));
-	event->time_ns = context_now_ns();
-	event->slot = slot;
-	event->generation = flow->generation;
-	event->type = DFW_EVENT_FLOW_CLOSED;
-	event->direction = flow->initiator;
-	event->action = DFW_ACTION_ALLOW;
-	event->key = *key;
-	event_describe_flow(event, flow);
 	event_submit(event);
 	return 0;
 }

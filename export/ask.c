@@ -3,6 +3,7 @@
 #include <poll.h>
 
 #include "export/ask.h"
+#include "export/events.h"
 #include "common/system/notify.h"
 #include "common/system/privsep.h"
 
@@ -36,7 +37,8 @@ int export_ask_serve(int fd, const char *instance, const struct monitor_request 
 	int r = 0;
 
 	while (r == 0) {
-		notify_alive();
+		if (!export_events_are_cut_off())
+			notify_alive();
 		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, NOTIFY_ALIVE_MS) > 0)
 			r = answer_worker(fd, instance, requests);
 	}

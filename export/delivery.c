@@ -12,7 +12,10 @@
 
 #define RETRY_NS   (SECOND_NS / 10)
 #define WARNING_NS (60 * SECOND_NS)
-#define TIMEOUT_S  10
+/* How often a name is looked up again for datagrams, during an outage and otherwise. */
+#define LOOKUP_OUTAGE_NS SECOND_NS
+#define LOOKUP_NS	 (60 * SECOND_NS)
+#define TIMEOUT_S	 10
 /* Linux refuses only one datagram a second, and ARP needs three seconds to give up on a host. */
 #define QUIET_NS	     (2 * SECOND_NS)
 #define QUIET_UNREACHABLE_NS (5 * SECOND_NS)
@@ -86,6 +89,32 @@ static int connect_receiver(const struct addrinfo *at)
 	return -errno;
 }
 
+/* Whether the socket is connected to one of these addresses. */
+static bool has_peer_among(int fd, const struct addrinfo *found)
+{
+	struct sockaddr_storage peer;
+	socklen_t size = sizeof(peer);
+
+	if (fd < 0 || getpeername(fd, (struct sockaddr *)&peer, &size) < 0)
+		return false;
+	for (const struct addrinfo *at = found; at; at = at->ai_next)
+		if (at->ai_addrlen == size && memcmp(at->ai_addr, &peer, size) == 0)
+			return true;
+	return false;
+}
+
+/* A stream breaks when its receiver moves, but datagrams may vanish without any error. */
+static bool needs_lookup(const struct delivery *delivery)
+{
+	const uint64_t ago_ns = monotonic_ns() - delivery->looked_up_ns;
+
+	if (delivery->fd < 0)
+		return ago_ns >= RETRY_NS;
+	if (delivery->is_stream)
+		return false;
+	return ago_ns >= (delivery->quiet_ns ? LOOKUP_OUTAGE_NS : LOOKUP_NS);
+}
+
 bool delivery_connect(struct delivery *delivery)
 {
 	const struct addrinfo hints = {.ai_socktype =
@@ -96,20 +125,22 @@ bool delivery_connect(struct delivery *delivery)
 	int r, fd = -1;
 
 	delivery_check(delivery);
-	if (delivery->fd >= 0 || monotonic_ns() < delivery->retry_ns ||
-	    endpoint_split(delivery->address, host, &port) < 0)
+	if (!needs_lookup(delivery) || endpoint_split(delivery->address, host, &port) < 0)
 		return false;
 	r = getaddrinfo(host[0] ? host : NULL, port, &hints, &found);
 	if (r == 0) {
-		for (const struct addrinfo *at = found; at && fd < 0; at = at->ai_next)
+		const bool has_moved = !has_peer_among(delivery->fd, found);
+
+		for (const struct addrinfo *at = found; has_moved && at && fd < 0; at = at->ai_next)
 			fd = connect_receiver(at);
 		freeaddrinfo(found);
 	}
-	if (fd < 0) {
+	delivery->looked_up_ns = monotonic_ns();
+	if (fd < 0 && delivery->fd < 0)
 		note_outage(delivery, r ? gai_strerror(r) : strerror(-fd), QUIET_NS);
-		delivery->retry_ns = monotonic_ns() + RETRY_NS;
+	if (fd < 0)
 		return false;
-	}
+	cleanup_close(&delivery->fd);
 	delivery->fd = fd;
 	return true;
 }

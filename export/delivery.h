@@ -11,10 +11,10 @@
 struct delivery {
 	const char *address;
 	bool is_stream;
-	int fd;		   /* -1: not connected */
-	uint64_t retry_ns; /* no connection is tried before this time */
-	uint64_t in_doubt; /* sent records that count as lost if an error follows */
-	uint64_t sent_ns;  /* when the first of them was sent */
+	int fd;		       /* -1: not connected */
+	uint64_t looked_up_ns; /* when the address was last resolved */
+	uint64_t in_doubt;     /* sent records that count as lost if an error follows */
+	uint64_t sent_ns;      /* when the first of them was sent */
 	uint64_t quiet_ns; /* the time without errors that ends the outage; 0: there is no outage */
 	uint64_t lost;	   /* the records lost in this outage */
 	uint64_t warned_ns;
@@ -23,8 +23,8 @@ struct delivery {
 /* Makes a UDP socket report a host that is down, and not only a closed port. */
 void delivery_ask_for_errors(int fd);
 
-/* Connects to the address, a HOST:PORT, unless there is a live connection. Returns true if it has
- * made a new one. */
+/* Connects to the address, a HOST:PORT, unless there is a live connection. For datagrams it follows
+ * the name to a new address. Returns true if it has made a new connection. */
 bool delivery_connect(struct delivery *delivery);
 
 void delivery_send(struct delivery *delivery, const void *message, size_t bytes,

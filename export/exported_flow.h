@@ -9,7 +9,7 @@
 
 #include <dfw/flow.h>
 
-/* A flow or a denied packet, as the exporters report it. The strings belong to the event. */
+/* A packet or an interval of a flow, for the exporters. The strings belong to the event. */
 struct exported_flow {
 	const struct event_packet *packet; /* the event's own fields */
 	uint32_t ifindex;
@@ -19,10 +19,11 @@ struct exported_flow {
 	const char *rule;    /* "": no rule was evaluated */
 	const char *reason;
 	const char *name; /* the host name that the VM has asked for; "": none */
+	bool is_packet;	  /* a packet that is denied or logged, and not a flow */
 	bool denied;
 	bool would_drop; /* it was denied, but passed because the firewall only monitors */
-	bool active;	 /* still active; the counters are those since the last report */
 	bool to_vm;	 /* direction of the first packet */
+	enum flow_end_reason ending;
 	uint8_t protocol;
 	uint8_t icmp_type; /* of a flow: the type of the request */
 	uint16_t vlan;
@@ -30,18 +31,13 @@ struct exported_flow {
 	uint16_t destination_port;
 	struct dfw_addr source; /* the initiator */
 	struct dfw_addr destination;
-	int64_t start_ms; /* the time of the first packet, since 1970 */
-	int64_t end_ms;
+	int64_t start_ms; /* the start of the interval, since 1970 */
+	int64_t end_ms;	  /* its last packet */
 	uint64_t packets[DFW_LEGS];
 	uint64_t bytes[DFW_LEGS]; /* without the Ethernet header */
 };
 
-/* Returns false for an event that is not exported, such as a passing verdict within a flow. */
+/* Returns false for an event that has nothing to export. */
 bool exported_flow_read(const struct event_record *event, struct exported_flow *flow);
-
-/* Subtracts the counts reported earlier, and remembers the flow while it lives. Returns false if
- * the counts have not changed. Also returns false at first for a flow older than this process,
- * whose earlier reports are unknown; only its later counts are reported. */
-bool exported_flow_since(struct exported_flow *flow);
 
 #endif

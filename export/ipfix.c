@@ -31,11 +31,13 @@ enum {
 	EVENT_DENIED = 3,
 	EVENT_ALERT = 4,
 	EVENT_UPDATE = 5,
+	END_IDLE_TIMEOUT = 1,
 	END_ACTIVE_TIMEOUT = 2,
 	END_DETECTED = 3,
 	/* marks drops for nfdump before 1.7.2, which reads neither forwardingStatus nor
 	 * firewallEvent */
 	END_FORCED = 4,
+	END_LACK_OF_RESOURCES = 5,
 };
 
 /* A record with all fields, in the order of `elements`. libfixbuf requires it to have no
@@ -265,8 +267,12 @@ static uint8_t end_reason_of(const struct exported_flow *flow, bool dropped)
 {
 	if (dropped)
 		return END_FORCED;
-	if (flow->active)
+	if (flow->ending == ENDING_NONE && !flow->is_packet)
 		return END_ACTIVE_TIMEOUT;
+	if (flow->ending == ENDING_EXPIRED)
+		return END_IDLE_TIMEOUT;
+	if (flow->ending == ENDING_EVICTED)
+		return END_LACK_OF_RESOURCES;
 	return END_DETECTED;
 }
 
@@ -277,7 +283,7 @@ static uint8_t firewall_event_of(const struct exported_flow *flow, bool dropped)
 		return EVENT_DENIED;
 	if (flow->denied)
 		return EVENT_ALERT;
-	if (flow->active)
+	if (flow->ending == ENDING_NONE)
 		return EVENT_UPDATE;
 	return EVENT_DELETED;
 }
@@ -369,7 +375,8 @@ static void ipfix_take(void *data, const struct event_record *event)
 {
 	struct exported_flow flow;
 
-	if (!exported_flow_read(event, &flow) || !exported_flow_since(&flow))
+	/* A logged packet that has passed is counted with its flow. */
+	if (!exported_flow_read(event, &flow) || (flow.is_packet && !flow.denied))
 		return;
 	export_leg(data, &flow, DFW_ORIG);
 	export_leg(data, &flow, DFW_REPLY);

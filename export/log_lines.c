@@ -1,15 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Logs a line for each denied packet: to a syslog server (RFC 5424 over UDP, RFC 5426), or to
- * systemd's journal, with fields. Also writes Proxmox VE's firewall log. */
+/* Logs a line for each packet that is denied or that a rule logs: to a syslog server (RFC 5424 over
+ * UDP, RFC 5426), or to systemd's journal, with fields. Also writes Proxmox VE's firewall log. */
 #include <ctype.h>
 #include <fcntl.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <sys/socket.h>
 #include <sys/un.h>
 
 #include "common/system/endpoint.h"
-#include "libdfw/model/reasons.h"
 #include "export/delivery.h"
 #include "export/events.h"
 #include "export/exporter.h"
@@ -23,32 +21,60 @@
 #include "common/base/rate.h"
 #include "common/system/device_name.h"
 
-#define LINE_LEN 2048
-#define PRIORITY 132 /* local0, warning */
+#define LINE_LEN 4096
 
 struct target {
 	struct delivery delivery;
+	bool is_remote; /* its address is a HOST:PORT */
 	char host[256];
 	void (*write)(const struct target *target, const struct exported_flow *flow, FILE *out);
 };
 
 /* ---- The line -------------------------------------------------------------------------------- */
 
-/* Whether the policy has refused an attempt to reach a VM's port. Other drops, such as that of a
- * late segment, also happen to honest peers. */
-static bool deserves_ban(const struct exported_flow *flow)
-{
-	const struct event_packet *packet = flow->packet;
-	const uint32_t reason = reason_parse(flow->reason);
-	const bool by_rule = reason == DFW_REASON_RULE || reason == DFW_REASON_DEFAULT ||
-			     reason == DFW_REASON_REJECTED || reason == DFW_REASON_REJECT_LIMIT ||
-			     reason == DFW_REASON_REJECT_SILENT;
+/* A line is a list of NAME=VALUE with the names of netfilter's log, and nothing else. rsyslog's
+ * parser for that log takes only capital letters in names, and knows no quotes. */
 
-	if (!by_rule || !flow->to_vm || !packet->tuple.dport.set)
-		return false;
-	if (flow->protocol == IPPROTO_TCP)
-		return !(packet->tcp_flags.value & (TH_ACK | TH_RST));
-	return flow->protocol == IPPROTO_UDP;
+static const char *verdict_word(const struct exported_flow *flow)
+{
+	const enum dfw_action *action = flow->packet->action;
+
+	if (!flow->denied)
+		return "allow";
+	if (flow->would_drop)
+		return "would-drop";
+	return action && *action == DFW_ACTION_REJECT ? "reject" : "drop";
+}
+
+static int severity_of(const struct exported_flow *flow)
+{
+	return flow->denied ? LOG_WARNING : LOG_INFO;
+}
+
+/* Percent-encodes (RFC 3986) each byte that a parser might take for the value's end. */
+static void write_pair(const char *name, const char *value, FILE *out)
+{
+	fprintf(out, " %s=", name);
+	for (const unsigned char *at = (const unsigned char *)value; *at; at++) {
+		if (isalnum(*at) || strchr("-_./:@*?>[]", *at))
+			fputc(*at, out);
+		else
+			fprintf(out, "%%%02X", *at);
+	}
+}
+
+static void write_tcp_flags(int64_t flags, FILE *out)
+{
+	static const char *const names[] = {"FIN", "SYN", "RST", "PSH", "ACK", "URG", "ECE", "CWR"};
+	const char *separator = "";
+
+	fputs(" FLAGS=", out);
+	for (size_t bit = 0; bit < ARRAY_SIZE(names); bit++) {
+		if (!(flags >> bit & 1))
+			continue;
+		fprintf(out, "%s%s", separator, names[bit]);
+		separator = "+";
+	}
 }
 
 static void write_ip_header(const struct exported_flow *flow, FILE *out)
@@ -65,37 +91,46 @@ static void write_ip_header(const struct exported_flow *flow, FILE *out)
 		fputc(toupper(*letter), out);
 	if (tuple->dport.set && wire_has_ports(flow->protocol))
 		fprintf(out, " SPT=%u DPT=%u", flow->source_port, flow->destination_port);
+	if (packet->tcp_flags.set)
+		write_tcp_flags(packet->tcp_flags.value, out);
 	if (tuple->icmp_type.set)
 		fprintf(out, " TYPE=%u", flow->icmp_type);
 	if (packet->icmp_code.set)
 		fprintf(out, " CODE=%d", (int)packet->icmp_code.value);
 }
 
-/* Writes the fields that only some drops have, each between `before` and `after`. */
-static void write_details(const struct exported_flow *flow, const char *before, const char *after,
-			  FILE *out)
-{
-	const struct string_entry details[] = {
-		{"NAME", flow->name},
-		{"NETWORK", flow->network},
-		{"ARP_SENDER", flow->packet->arp_sender},
-		{"ARP_MAC", flow->packet->arp_mac},
-		{"TARGET", flow->packet->target},
-	};
-
-	if (flow->vlan)
-		fprintf(out, "%sVLAN=%u%s", before, flow->vlan, after);
-	for (size_t i = 0; i < ARRAY_SIZE(details); i++)
-		if (details[i].value && details[i].value[0])
-			fprintf(out, "%s%s=%s%s", before, details[i].key, details[i].value, after);
-}
-
-/* Uses netfilter's log format, which log parsers know. But a quoted packet gets no SRC=, which they
- * might take for the sender. */
-static void write_packet_fields(const struct exported_flow *flow, FILE *out)
+/* Writes the fields that only some packets have, for a line or for the journal. */
+static void write_details(const struct exported_flow *flow, bool for_journal, FILE *out)
 {
 	const struct event_packet *packet = flow->packet;
 	_cleanup_arena_ struct arena arena = {};
+	const struct {
+		const char *name, *journal_name, *value;
+	} details[] = {
+		{"VLAN", "VLAN", flow->vlan ? arena_printf(&arena, "%u", flow->vlan) : NULL},
+		{"NAME", "NAME", flow->name},
+		{"NETWORK", "NETWORK", flow->network},
+		{"ARPSENDER", "ARP_SENDER", packet->arp_sender},
+		{"ARPMAC", "ARP_MAC", packet->arp_mac},
+		{"TARGET", "TARGET", packet->target},
+		{"QUOTED", "QUOTED",
+		 packet->quoted ? event_packet_quoted_text(&arena, packet->quoted) : NULL},
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(details); i++) {
+		if (!details[i].value || !details[i].value[0])
+			continue;
+		if (for_journal)
+			fprintf(out, "DFW_%s=%s\n", details[i].journal_name, details[i].value);
+		else
+			write_pair(details[i].name, details[i].value, out);
+	}
+}
+
+/* A quoted packet gets no SRC=, which parsers might take for the sender. */
+static void write_packet_fields(const struct exported_flow *flow, FILE *out)
+{
+	const struct event_packet *packet = flow->packet;
 
 	if (flow->to_vm)
 		fprintf(out, "IN= OUT=%s", flow->vport);
@@ -106,23 +141,16 @@ static void write_packet_fields(const struct exported_flow *flow, FILE *out)
 			(unsigned int)packet->ethertype.value);
 	if (flow->family)
 		write_ip_header(flow, out);
-	fprintf(out, " REASON=%s RULE=\"%s\"", flow->reason, flow->rule);
-	write_details(flow, " ", "", out);
-	if (packet->quoted)
-		fprintf(out, " QUOTED=\"%s\"", event_packet_quoted_text(&arena, packet->quoted));
-	if (flow->would_drop)
-		fputs(" WOULD_DROP", out);
+	write_pair("REASON", flow->reason, out);
+	write_pair("RULE", flow->rule, out);
+	write_details(flow, false, out);
 }
 
-/* The suffix matches fail2ban's filter `portsentry`. */
+/* The verdict stands where netfilter has its prefix, in which log analysers look for it. */
 static void write_line(const struct exported_flow *flow, FILE *out)
 {
-	const struct event_packet *packet = flow->packet;
-
+	fprintf(out, "VERDICT=%s ", verdict_word(flow));
 	write_packet_fields(flow, out);
-	if (!flow->would_drop && deserves_ban(flow))
-		fprintf(out, " %s/%s Port: %u %s Blocked", packet->tuple.src, packet->tuple.src,
-			flow->destination_port, flow->protocol == IPPROTO_TCP ? "TCP" : "UDP");
 }
 
 static void write_syslog(const struct target *target, const struct exported_flow *flow, FILE *out)
@@ -131,8 +159,8 @@ static void write_syslog(const struct target *target, const struct exported_flow
 
 	fprintf(out,
 		"<%d>1 %s %s dfw - %s [origin software=\"dfw\" swVersion=\"" DFW_VERSION "\"] ",
-		PRIORITY, event_time(flow->end_ms * 1000, time), target->host,
-		flow->would_drop ? "would-drop" : "drop");
+		LOG_LOCAL0 | severity_of(flow), event_time(flow->end_ms * 1000, time), target->host,
+		verdict_word(flow));
 	write_line(flow, out);
 }
 
@@ -140,11 +168,11 @@ static void write_journal(const struct target *target, const struct exported_flo
 {
 	const struct event_packet *packet = flow->packet;
 	const struct flow_tuple *tuple = &packet->tuple;
-	_cleanup_arena_ struct arena arena = {};
 
 	(void)target;
-	fprintf(out, "SYSLOG_IDENTIFIER=dfw\nPRIORITY=%d\nMESSAGE=", PRIORITY & 7);
+	fprintf(out, "SYSLOG_IDENTIFIER=dfw\nPRIORITY=%d\nMESSAGE=", severity_of(flow));
 	write_line(flow, out);
+	fprintf(out, "\nDFW_VERDICT=%s", verdict_word(flow));
 	fprintf(out, "\nDFW_VPORT=%s\nDFW_DIRECTION=%s\nDFW_REASON=%s\nDFW_RULE=%s\n", flow->vport,
 		direction_name(flow->to_vm ? DFW_IN : DFW_OUT), flow->reason, flow->rule);
 	if (flow->family)
@@ -155,9 +183,7 @@ static void write_journal(const struct target *target, const struct exported_flo
 			string_or(tuple->dst, ""), (int)tuple->dport.value);
 	if (flow->would_drop)
 		fputs("DFW_WOULD_DROP=1\n", out);
-	write_details(flow, "DFW_", "\n", out);
-	if (packet->quoted)
-		fprintf(out, "DFW_QUOTED=%s\n", event_packet_quoted_text(&arena, packet->quoted));
+	write_details(flow, true, out);
 	if (packet->ethertype.set)
 		fprintf(out, "DFW_SOURCE_MAC=%s\nDFW_DESTINATION_MAC=%s\nDFW_ETHERTYPE=0x%04x\n",
 			packet->mac, packet->dst_mac, (unsigned int)packet->ethertype.value);
@@ -173,7 +199,7 @@ static void log_lines_take(void *data, const struct event_record *event)
 	FILE *out;
 	long bytes;
 
-	if (!exported_flow_read(event, &flow) || !flow.denied)
+	if (!exported_flow_read(event, &flow) || !flow.is_packet)
 		return;
 	out = fmemopen(line, sizeof(line), "w");
 	if (!out)
@@ -181,6 +207,8 @@ static void log_lines_take(void *data, const struct event_record *event)
 	target->write(target, &flow, out);
 	bytes = ftell(out);
 	fclose(out);
+	if (target->is_remote)
+		delivery_connect(&target->delivery);
 	delivery_send(&target->delivery, line, (size_t)bytes, 1);
 }
 
@@ -200,8 +228,11 @@ static int write_lines(struct target *target, int monitor)
 
 static int speak_syslog(const char *address, int fd, int monitor)
 {
-	struct target target = {.delivery = {.address = address, .fd = fd}, .write = write_syslog};
+	struct target target = {.delivery = {.address = address, .fd = fd},
+				.is_remote = true,
+				.write = write_syslog};
 
+	target.delivery.looked_up_ns = monotonic_ns();
 	delivery_ask_for_errors(fd);
 	return write_lines(&target, monitor);
 }
@@ -228,7 +259,7 @@ static int open_journal(const char *path)
 
 const struct exporter exporter_syslog = {
 	.name = "syslog",
-	.help = "send denied packets to a syslog server, at HOST:PORT",
+	.help = "send denied and logged packets to a syslog server, at HOST:PORT",
 	.open = endpoint_connect_udp,
 	.speak = speak_syslog,
 	.requests = events_requests,
@@ -236,7 +267,7 @@ const struct exporter exporter_syslog = {
 
 const struct exporter exporter_journal = {
 	.name = "journal",
-	.help = "write denied packets to systemd's journal, with fields",
+	.help = "write denied and logged packets to systemd's journal",
 	.address = "/run/systemd/journal/socket",
 	.open = open_journal,
 	.speak = speak_journal,
@@ -339,6 +370,8 @@ static int send_line(int monitor, const struct exported_flow *flow, unsigned lon
 	fputs("append ", out);
 	write_head(flow, out);
 	write_packet_fields(flow, out);
+	if (flow->would_drop)
+		write_pair("VERDICT", verdict_word(flow), out);
 	if (left_out)
 		fprintf(out, " SUPPRESSED=%lu", left_out);
 	fclose(out);

@@ -22,6 +22,7 @@
 #include <getopt.h>
 
 #include "common/base/clock.h"
+#include "export/events.h"
 #include "export/exporter.h"
 #include "common/base/log.h"
 #include "common/system/notify.h"
@@ -111,7 +112,10 @@ static int export(const struct exporter *exporter, const char *instance, const c
 		return exporter->speak(address, fd, monitor);
 	cleanup_close(&fd);
 	notify("READY=1");
-	notify_alive_while_busy();
+	if (exporter == &exporter_metrics)
+		notify_alive_while_busy();
+	else
+		export_events_resume(instance, exporter->name, address);
 	r = export_ask_serve(monitor, instance, exporter->requests);
 	if (r < 0)
 		return fail_errno(r, "%s", exporter->name);

@@ -127,15 +127,11 @@ static const struct listening *listeners_of(struct dfwd *d)
 {
 	static struct drop_recorder drop_recorder;
 	const struct listening table[] = {
-		{&listener_verdict_log, &d->instance},
-		{&listener_drop_log, &drop_recorder},
-		{&listener_flow_log, &d->flow_log},
-		{&learning, &d->learn},
-		{&listener_name_lookups, &d->name_lookups},
-		{&moves, &d->vports},
-		{&listener_staged_policy, &d->realised},
-		{&listener_subscribers, &d->vports},
-		{},
+		{&listener_verdict_log, &d->instance},	    {&listener_drop_log, &drop_recorder},
+		{&listener_flow_log, &d->flow_log},	    {&learning, &d->learn},
+		{&listener_name_lookups, &d->name_lookups}, {&moves, &d->vports},
+		{&listener_staged_policy, &d->realised},    {&listener_evictions, &d->vports},
+		{&listener_subscribers, &d->events},	    {},
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 
@@ -588,7 +584,6 @@ static void handle_tick(struct dfwd *d)
 		return;
 	d->slow_ms = d->loop.now_ms + SECOND_MS;
 	events_tick(&d->events);
-	long_flows_tell(&d->events);
 	rule_stats_tick(&d->vports, d->realised.policy);
 	trace_tick();
 	log_tell_left_out();
@@ -717,7 +712,7 @@ void daemon_stop(struct dfwd *d)
 	arena_free(&d->editor.quarantines.arena);
 	captures_close(&d->captures);
 	rule_stats_close(&d->vports, d->realised.policy);
-	long_flows_close();
+	flow_rounds_close();
 	service_flows_close();
 	trace_close();
 	events_close(&d->events);

@@ -173,6 +173,9 @@ static __always_inline enum dfw_exchange_result exchange_remove(
 		flow_unlock(flow);
 		return DFW_EXCHANGE_NONE;
 	}
+	/* It may have counted packets here that are not exported yet. */
+	if (event_heard(DFW_EVENT_FLOW_COPIED))
+		event_flow_ended(config->slot, &copy->entry.key, flow, false);
 	flow_delete(config, &copy->entry.key, flow);
 	return DFW_EXCHANGE_DONE;
 }
@@ -218,6 +221,7 @@ DFW_STEP enum dfw_exchange_result exchange_merge(const struct dfw_vport_config *
 		flow_unlock(here);
 		return DFW_EXCHANGE_NONE;
 	}
+	event_flow_copied(config, &copy->entry.key, theirs, here);
 	/* The other host has confirmed the flow. */
 	if (dfw_flow_is_half_open(here) && !copy->half_open) {
 		dfw_flow_merge(theirs, here, copy->entry.key.protocol);
@@ -255,8 +259,10 @@ DFW_STEP enum dfw_exchange_result exchange_flow(__u32 slot, const struct dfw_vpo
 		return DFW_EXCHANGE_BUSY;
 	if (!flow || lock == LOCK_GONE) {
 		if (copy->op == DFW_EXCHANGE_PUT ||
-		    (copy->op == DFW_EXCHANGE_JOIN && copy->replaces))
+		    (copy->op == DFW_EXCHANGE_JOIN && copy->replaces)) {
+			event_flow_copied(config, &copy->entry.key, &copy->entry.flow, NULL);
 			return exchange_put(config, NULL);
+		}
 		return DFW_EXCHANGE_NONE;
 	}
 	if (copy->op == DFW_EXCHANGE_COLLECT || !config)
@@ -270,8 +276,10 @@ DFW_STEP enum dfw_exchange_result exchange_flow(__u32 slot, const struct dfw_vpo
 		flow_unlock(flow);
 		return DFW_EXCHANGE_DONE;
 	}
-	if (copy->replaces || flow->state == DFW_FLOW_DEAD)
+	if (copy->replaces || flow->state == DFW_FLOW_DEAD) {
+		event_flow_copied(config, &copy->entry.key, &copy->entry.flow, NULL);
 		return exchange_put(config, flow);
+	}
 	return exchange_merge(config, flow);
 }
 

@@ -262,7 +262,8 @@ static __always_inline void flow_report_end(const struct dfw_vport_config *confi
 					    const struct dfw_flow_key *key,
 					    const struct dfw_flow *flow, bool is_evicted)
 {
-	if (unlikely(event_heard(DFW_EVENT_FLOW_CLOSED)))
+	if ((is_evicted && dfw_flow_is_half_open(flow)) ||
+	    unlikely(event_heard(DFW_EVENT_FLOW_CLOSED)))
 		event_flow_ended(config->slot, key, flow, is_evicted);
 	if (flow_is_replicated(config, flow))
 		change_tell(key, config->slot, DFW_CHANGE_STATE, flow->incarnation);
@@ -462,8 +463,9 @@ DFW_STEP int flow_store(const struct packet *p, const struct dfw_vport_config *c
 		flow_unlock(old);
 		return VERDICT_PASS;
 	}
-	/* A new attempt continues a half-open flow, which has no end of its own. */
-	if (old && (!dfw_flow_is_half_open(old) || flow_expired(config, old, p->now_ns)))
+	/* A new attempt continues a half-open flow, unless that was refused. */
+	if (old && (!dfw_flow_is_half_open(old) || flow_is_closed(old) ||
+		    flow_expired(config, old, p->now_ns)))
 		flow_report_end(config, &entry->key, old, false);
 	r = flow_put(config, entry, old);
 	if (likely(r == 0) || r == ERRNO_EXISTS)

@@ -42,6 +42,12 @@ static void flow_lines(struct table *table, const struct dfwd_status *dfwd)
 			   "%" PRIu64 " of at most %" PRIu64 " flows", dfwd->fullest->live_flows,
 			   dfwd->fullest->max_flows);
 	list_for_each (one, &dfwd->crowded)
+		if (one->answers_lost_ago_s.set)
+			table_line(table, "half-open-limit", COLOR_YELLOW,
+				   "%s has evicted unanswered flows, and drops answers: raise "
+				   "max-half-open in its profile",
+				   one->vport);
+	list_for_each (one, &dfwd->crowded)
 		if (dfw_flows_near_limit(one->live_flows, one->max_flows))
 			table_line(table, "near-flow-limit", COLOR_YELLOW,
 				   "%s has %" PRIu64 " of at most %" PRIu64

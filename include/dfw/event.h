@@ -21,6 +21,12 @@ enum dfw_event_type {
 	DFW_EVENT_SEEN = 7,
 	DFW_EVENT_FLOW_ACTIVE = 8, /* a flow is still alive; sent periodically by dfwd */
 	DFW_EVENT_DIFFERS = 9,	   /* a staged policy would decide otherwise; rate-limited */
+	/* a flow was stored with the counters of another host, which reports them itself */
+	DFW_EVENT_FLOW_COPIED = 10,
+	/* likewise for a flow that exists: the event's counters are what the merge has added */
+	DFW_EVENT_FLOW_MERGED = 11,
+	DFW_EVENT_FLOW_READ = 12,   /* from dfwd: a round has read the flow, which may be closed */
+	DFW_EVENT_FLOW_LEAVES = 13, /* from dfwd: the flow's vport is deleted or has migrated */
 };
 
 /* Evidence of who owns an IP address, for address learning: the `reason` of DFW_EVENT_ADDRESS. */
@@ -55,6 +61,7 @@ struct dfw_event {
 	/* dfwd judges that the drop needs no attention; 0 in the ring buffer */
 	__u8 harmless : 1;
 	__u8 would_drop : 1; /* only monitor mode has let the packet or the flow pass */
+	__u8 evicted : 1;    /* the flow has ended to make room for a newer one */
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];
@@ -76,6 +83,13 @@ DFW_INLINE void dfw_event_set_times(struct dfw_event *event, const struct dfw_fl
 	event->age_cs = (__u32)age_cs;
 	event->age_cs_high = (__u16)(age_cs >> 32);
 	event->idle_cs = idle_ns > 0 ? (__u32)dfw_centiseconds((__u64)idle_ns) : 0;
+}
+
+/* Have both ends closed the connection, or has one reset or refused it? */
+DFW_INLINE _Bool dfw_state_is_closed(__u8 state)
+{
+	return state == DFW_FLOW_TCP_CLOSED || state == DFW_FLOW_TCP_TIME_WAIT ||
+	       state == DFW_FLOW_SCTP_CLOSED;
 }
 
 /* Space for Ethernet, a VLAN tag, IPv6 and a TCP header with all its options. */

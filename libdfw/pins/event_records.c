@@ -13,7 +13,10 @@ ENUM_DEFINE(
 ENUM_DEFINE(claim_outcome, [OUTCOME_LEARNED] = "learned", [OUTCOME_MOVED] = "moved",
 	    [OUTCOME_LIMIT] = "limit", [OUTCOME_TAKEN] = "taken", [OUTCOME_IN_USE] = "in-use",
 	    [OUTCOME_UNSTEADY] = "unsteady", [OUTCOME_ENDED] = "ended");
+ENUM_DEFINE(flow_end_reason, [ENDING_CLOSED] = "closed", [ENDING_EXPIRED] = "expired",
+	    [ENDING_EVICTED] = "evicted", [ENDING_FORCED] = "forced");
 
+RECORD_DEFINE(flow_delta, FLOW_DELTA_FIELDS);
 RECORD_DEFINE(event_head, EVENT_HEAD_FIELDS);
 RECORD_DEFINE(event_packet, EVENT_PACKET_FIELDS);
 RECORD_DEFINE(logged_drop, LOGGED_DROP_FIELDS);

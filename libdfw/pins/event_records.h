@@ -43,6 +43,24 @@ enum claim_outcome {
 };
 ENUM_DECLARE(claim_outcome);
 
+/* Why a flow has ended. */
+enum flow_end_reason {
+	ENDING_NONE,   /* it lives on */
+	ENDING_CLOSED, /* closed, reset or refused by its ends */
+	ENDING_EXPIRED,
+	ENDING_EVICTED,
+	ENDING_FORCED, /* by an operator or a policy, or with its vport */
+};
+ENUM_DECLARE(flow_end_reason);
+
+/* What a flow has carried on this host since its previous event on exports.sock. */
+#define FLOW_DELTA_FIELDS(F)                                           \
+	F(u64, age_ms, TENANT, "time since the start of the interval") \
+	F(leg_counts, packets, TENANT, "the packets in that interval") \
+	F(leg_counts, bytes, TENANT, "their IP bytes")                 \
+	F(flow_end_reason, ending, TENANT, "why the flow has ended", .omit_empty = true)
+RECORD_DECLARE(flow_delta, FLOW_DELTA_FIELDS);
+
 #define EVENT_HEAD_FIELDS(F)                                                                      \
 	F(string, time, TENANT, "time, RFC 3339, UTC", .omit_empty = true)                        \
 	F(event_kind, kind, TENANT, "the kind of event", .key = "event", .omit_empty = true)      \
@@ -129,6 +147,8 @@ RECORD_DECLARE(logged_drop, LOGGED_DROP_FIELDS);
 	F(optional_i64, idle_ms, TENANT, "time since its last packet", .omit_empty = true)        \
 	F(optional_leg_counts, packets, TENANT, "its packets", .omit_empty = true)                \
 	F(optional_leg_counts, bytes, TENANT, "its IP bytes", .omit_empty = true)                 \
+	F(optional_flow_delta, delta, TENANT, "only on exports.sock: what is new",                \
+	  .omit_empty = true)                                                                     \
 	F(optional_i64, ip_bytes, TENANT, "the length of a single IP packet", .omit_empty = true) \
 	F(u32, frame_bytes, TENANT, "the length of a single frame", .omit_empty = true)           \
 	F(u32, ifindex, VIEWER, "the index of the vport's device", .omit_empty = true)            \
@@ -150,6 +170,9 @@ RECORD_DECLARE(logged_drop, LOGGED_DROP_FIELDS);
 	  "in place of an event: events are missing; dfwctl prints it on stderr",                 \
 	  .omit_empty = true, .subject = true)
 RECORD_DECLARE(event_record, EVENT_RECORD_FIELDS);
+
+/* The events of exports.sock have higher numbers, so that a subscriber's position is never 0. */
+#define EXPORTS_FIRST_SEQUENCE 1
 
 /* A request for the events that dfwd keeps, from another host or a subscriber, and its answer. */
 #define EVENT_POLL_FIELDS(F)                                                             \

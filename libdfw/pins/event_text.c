@@ -1,11 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Formats the datapath's events as JSON for subscribers, and as lines for the log. */
 #include <arpa/inet.h>
+#include <inttypes.h>
 #include <net/ethernet.h>
 #include <stdarg.h>
 #include <time.h>
 
 #include "common/base/addr.h"
+#include "libdfw/pins/event_records.h"
 #include "libdfw/pins/event_text.h"
 #include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
@@ -216,6 +218,19 @@ static void append_flow(struct text_buffer *text, const struct dfw_event *event)
 		    (unsigned long long)event->bytes[DFW_REPLY]);
 }
 
+static void append_delta(struct text_buffer *text, const struct flow_delta *delta)
+{
+	append_text(text, ",\"delta\":{\"age_ms\":%" PRIu64, delta->age_ms);
+	append_text(text, ",\"packets\":{\"orig\":%" PRIu64 ",\"reply\":%" PRIu64 "}",
+		    delta->packets.orig, delta->packets.reply);
+	append_text(text, ",\"bytes\":{\"orig\":%" PRIu64 ",\"reply\":%" PRIu64 "}",
+		    delta->bytes.orig, delta->bytes.reply);
+	if (delta->ending != ENDING_NONE)
+		append_text(text, ",\"ending\":\"%s\"",
+			    enum_name(&type_flow_end_reason, delta->ending));
+	append_text(text, "}");
+}
+
 size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 {
 	const struct dfw_event *event = view->event;
@@ -243,6 +258,8 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 	append_verdict(&text, view);
 	if (is_flow(event))
 		append_flow(&text, event);
+	if (view->delta)
+		append_delta(&text, view->delta);
 	if (view->packet && wire.ip.family)
 		append_text(&text, ",\"ip_bytes\":%u", wire.ip.bytes);
 	if (view->packet)

@@ -11,6 +11,8 @@
 #define EVENT_TIME_LEN	  40
 #define EVENT_TOPIC_BYTES 2 /* a letter and a space, such as "d " for drops */
 
+struct flow_delta;
+
 /* A datapath event, with the names of its vport, rule and network looked up. */
 struct event_view {
 	const struct dfw_event *event;
@@ -21,8 +23,9 @@ struct event_view {
 	const char *rule; /* "": none, or unknown */
 	const char *name; /* the host name that the VM has asked for, in ASCII; NULL or "": none */
 	uint64_t sequence;
-	const char *network; /* NULL: none */
-	uint32_t ifindex;    /* of the vport's device; 0: none, or unknown */
+	const char *network;		/* NULL: none */
+	uint32_t ifindex;		/* of the vport's device; 0: none, or unknown */
+	const struct flow_delta *delta; /* only for a flow on exports.sock; otherwise NULL */
 };
 
 /* Converts CLOCK_MONOTONIC to wall-clock time in microseconds since 1970. */

@@ -4,6 +4,7 @@
 
 #include "common/base/clock.h"
 #include "libdfw/pins/flow_table.h"
+#include "loader/state/listener.h"
 
 static struct optional_i64 seconds_ago(uint64_t then_ns, int64_t recent_s)
 {
@@ -22,6 +23,7 @@ struct flow_usage flow_usage_of(const struct vport *vport, const struct dfw_vpor
 		.vport = vport->spec->name,
 		.live_flows = live_count(state),
 		.max_flows = vport->config.profile.max_flows,
+		.answers_lost_ago_s = seconds_ago(evictions_answer_lost_ns(vport), recent_s),
 		.no_memory_ago_s = seconds_ago(state->no_memory_ns, recent_s),
 	};
 

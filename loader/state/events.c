@@ -122,7 +122,8 @@ uint32_t events_rule_id(const struct events *events, const char *name)
 
 #define FLOW_EVENTS                                                    \
 	(HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED) | \
-	 HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED))
+	 HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED) | \
+	 HEARS(DFW_EVENT_FLOW_COPIED) | HEARS(DFW_EVENT_FLOW_READ))
 
 /* There are no listeners before events_open(). */
 #define EACH_LISTENER(events, at) \
@@ -244,8 +245,7 @@ void events_consume(struct events *events)
 	consume_up_to(events, CONSUME_AT_ONCE);
 }
 
-/* Delivers all events that are in the ring now. It ends even if more keep coming. */
-static void consume_waiting(struct events *events)
+void events_consume_waiting(struct events *events)
 {
 	if (events->ring)
 		consume_up_to(events, DFW_EVENTS_BYTES / sizeof(struct dfw_event));
@@ -253,7 +253,7 @@ static void consume_waiting(struct events *events)
 
 void events_vport_leaves(struct events *events, const struct vport *vport)
 {
-	consume_waiting(events);
+	events_consume_waiting(events);
 	EACH_LISTENER(events, at)
 	if (at->listener->vport_leaves)
 		at->listener->vport_leaves(at->part, vport);
@@ -261,7 +261,7 @@ void events_vport_leaves(struct events *events, const struct vport *vport)
 
 void events_slot_freed(struct events *events, uint32_t slot)
 {
-	consume_waiting(events);
+	events_consume_waiting(events);
 	EACH_LISTENER(events, at)
 	if (at->listener->slot_freed)
 		at->listener->slot_freed(at->part, slot);

@@ -60,6 +60,8 @@ void events_tick(struct events *events);
  * frame is a struct dfw_packet_event. */
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes);
 
+/* Delivers all events that are in the ring now. It ends even if more keep coming. */
+void events_consume_waiting(struct events *events);
 /* Delivers waiting events, and tells the listeners that the vport is about to lose its flows. */
 void events_vport_leaves(struct events *events, const struct vport *vport);
 /* Call this once a vport has left the kernel, and before another one gets its slot. Events name
@@ -80,9 +82,12 @@ uint32_t events_rule_id(const struct events *events, const char *name);
 /* Publishes one of dfwd's own events, and gives it its kind and its time. */
 void events_publish(struct events *events, enum event_kind kind, struct event_record event);
 
-/* Reports each long-lived flow once per `flow-interval` as DFW_EVENT_FLOW_ACTIVE, so that
- * accounting need not wait for days. Called each second; each call handles some of the flows. */
-void long_flows_tell(struct events *events);
-void long_flows_close(void);
+/* Reads all flows once per `flow-interval`, so that accounting need not wait for their end: as
+ * DFW_EVENT_FLOW_READ, and long-lived ones also as DFW_EVENT_FLOW_ACTIVE. Called each second; each
+ * call handles some of the flows. Returns whether it has completed a round. */
+bool flow_rounds_tick(struct events *events);
+/* Delivers each flow of the vport as DFW_EVENT_FLOW_LEAVES. */
+void flow_rounds_leave(struct events *events, const struct vport *vport);
+void flow_rounds_close(void);
 
 #endif

@@ -6,12 +6,6 @@
 #include "loader/state/kept_events.h"
 #include "common/base/util.h"
 
-struct kept_event {
-	uint64_t sequence; /* 0: unused */
-	uint32_t slot;
-	char *message;
-};
-
 struct kept_events {
 	struct kept_event newest[KEPT_EVENTS]; /* indexed by the sequence number */
 	struct kept_event older[KEPT_EVENTS];
@@ -61,11 +55,10 @@ static int compare_kept_events(const void *a, const void *b)
 	return COMPARE(left->sequence, right->sequence);
 }
 
-struct string_list kept_events_after(const struct kept_events *kept, struct arena *arena,
-				     uint64_t sequence)
+struct kept_event_list kept_events_list(const struct kept_events *kept, struct arena *arena,
+					uint64_t sequence)
 {
-	LIST_OF(struct kept_event) events = {};
-	struct string_list messages = {};
+	struct kept_event_list events = {};
 
 	for (size_t i = 0; i < KEPT_EVENTS; i++) {
 		if (kept->newest[i].sequence > sequence)
@@ -75,6 +68,15 @@ struct string_list kept_events_after(const struct kept_events *kept, struct aren
 	}
 	if (events.nr)
 		qsort(events.items, events.nr, sizeof(*events.items), compare_kept_events);
+	return events;
+}
+
+struct string_list kept_events_after(const struct kept_events *kept, struct arena *arena,
+				     uint64_t sequence)
+{
+	const struct kept_event_list events = kept_events_list(kept, arena, sequence);
+	struct string_list messages = {};
+
 	list_for_each (event, &events)
 		*list_push(arena, &messages) = arena_strdup(arena, event->message);
 	return messages;

@@ -12,6 +12,16 @@
 
 struct kept_events;
 
+struct kept_event {
+	uint64_t sequence; /* 0: unused */
+	uint32_t slot;
+	char *message;
+};
+
+struct kept_event_list {
+	LIST_OF(struct kept_event);
+};
+
 struct kept_events *kept_events_new(void);
 /* Accepts NULL. */
 void kept_events_free(struct kept_events *kept);
@@ -19,6 +29,10 @@ void kept_events_free(struct kept_events *kept);
  * event's vport, or DFW_MAX_VPORTS if it has none. */
 void kept_events_add(struct kept_events *kept, uint64_t sequence, uint32_t slot,
 		     const char *message);
+/* Returns the events with higher sequence numbers, the oldest first. Their messages are valid until
+ * the next change. */
+struct kept_event_list kept_events_list(const struct kept_events *kept, struct arena *arena,
+					uint64_t sequence);
 /* Returns copies of the messages with higher sequence numbers, the oldest first. */
 struct string_list kept_events_after(const struct kept_events *kept, struct arena *arena,
 				     uint64_t sequence);

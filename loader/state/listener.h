@@ -64,8 +64,14 @@ extern const struct listener listener_drop_log;
 
 /* Its context is the struct instance. */
 extern const struct listener listener_verdict_log;
-/* Its context is the struct vports. */
+/* Its context is the struct events. */
 extern const struct listener listener_subscribers;
+/* Notices answers that are dropped because their flows were evicted. Its context is the struct
+ * vports. */
+extern const struct listener listener_evictions;
+
+/* Returns when such an answer was last dropped at the vport, by CLOCK_MONOTONIC, or 0. */
+uint64_t evictions_answer_lost_ns(const struct vport *vport);
 
 /* Logged verdicts that were left out, since they came faster than `log-limit`. */
 uint64_t verdict_log_suppressed(void);

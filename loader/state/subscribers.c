@@ -11,6 +11,8 @@
 
 #include "libdfw/pins/event_text.h"
 #include "common/base/clock.h"
+#include "loader/state/events.h"
+#include "loader/state/export_journal.h"
 #include "loader/state/instance.h"
 #include "common/base/json.h"
 #include "loader/state/kept_events.h"
@@ -19,10 +21,15 @@
 #include "loader/state/vports.h"
 
 #define QUEUE_BYTES (4 << 20) /* the send buffer of each subscriber */
-#define ENDS                                                                                      \
-	(HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED) | HEARS(DFW_EVENT_VERDICT) | \
-	 HEARS(DFW_EVENT_DROP))
-#define ALL (ENDS | HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED))
+#define PACKETS	    (HEARS(DFW_EVENT_VERDICT) | HEARS(DFW_EVENT_DROP))
+/* The events of events.sock. */
+#define WATCHED                                                                  \
+	(PACKETS | HEARS(DFW_EVENT_FLOW_NEW) | HEARS(DFW_EVENT_FLOW_CONFIRMED) | \
+	 HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_CLOSED))
+/* The events from which those of exports.sock are made. */
+#define EXPORTED                                                                 \
+	(PACKETS | HEARS(DFW_EVENT_FLOW_CLOSED) | HEARS(DFW_EVENT_FLOW_COPIED) | \
+	 HEARS(DFW_EVENT_FLOW_MERGED) | HEARS(DFW_EVENT_FLOW_READ) | HEARS(DFW_EVENT_FLOW_LEAVES))
 
 struct publisher {
 	const char *file; /* the socket's name in the run directory */
@@ -32,10 +39,20 @@ struct publisher {
 	struct kept_events *kept; /* NULL while nobody listens */
 };
 
-/* Exporters need only the ends of flows. They have their own socket, since an event for a new flow
- * costs the datapath more than the flow itself. */
 static struct publisher all = {.file = "events.sock", .socket = -1};
-static struct publisher ends = {.file = "exports.sock", .socket = -1};
+
+/* Exporters have their own socket, since an event for a new flow costs the datapath more than the
+ * flow itself. Its events are recorded from the first subscription until EXPORTS_LINGER_NS after
+ * the last, so that a restart of either side loses none. */
+static struct {
+	struct publisher publisher; /* `state` has its sequence number and its kept events */
+	struct export_state state;
+	struct export_journal journal;
+	uint64_t subscribed_ns; /* when an exporter was last seen */
+} exports = {.publisher = {.file = "exports.sock", .socket = -1}, .journal.fd = -1};
+
+#define EXPORTS_LINGER_NS (600 * SECOND_NS)
+#define ARRIVAL_NS	  (2 * SECOND_NS) /* a VM may run so long before its activation */
 
 #define BACKLOG_NS 15000000000ULL /* events are kept for this long after a poll */
 
@@ -51,13 +68,18 @@ static bool is_subscribed(const struct publisher *publisher)
 }
 
 /* `text` begins with the topic. Never blocks: a subscriber whose queue is full misses the event. */
+static void send_text(const struct publisher *publisher, const char *text, size_t bytes)
+{
+	if (nn_send(publisher->socket, text, bytes, NN_DONTWAIT) < 0 && errno != EAGAIN)
+		log_debug("cannot publish: %s", nn_strerror(errno));
+}
+
 static void publish_text(struct publisher *publisher, uint32_t slot, const char *text, size_t bytes)
 {
 	if (!publisher->kept)
 		publisher->kept = kept_events_new();
 	kept_events_add(publisher->kept, publisher->sequence, slot, text);
-	if (nn_send(publisher->socket, text, bytes, NN_DONTWAIT) < 0 && errno != EAGAIN)
-		log_debug("cannot publish: %s", nn_strerror(errno));
+	send_text(publisher, text, bytes);
 }
 
 static void publish_event(struct publisher *publisher, const struct event_view *view)
@@ -94,14 +116,149 @@ static void close_publisher(const struct instance *instance, struct publisher *p
 	kept_events_free(TAKE_PTR(publisher->kept));
 }
 
-static int open_all(void *vports)
+/* ---- exports.sock ---------------------------------------------------------------------------- */
+
+static void save_exports(const struct instance *instance)
 {
-	const struct instance *instance = ((const struct vports *)vports)->instance;
+	const bool was_saved = exports.journal.fd >= 0;
+	const int r =
+		instance->detached ? 0 : export_journal_rewrite(&exports.journal, &exports.state);
+
+	if (r < 0 && was_saved)
+		log_errno(r, "cannot write %s", exports.journal.path);
+}
+
+/* Starts or stops the recording, as exporters come and go. */
+static void follow_exporters(const struct instance *instance)
+{
+	struct export_state *state = &exports.state;
+	const uint64_t now_ns = monotonic_ns();
+
+	if (is_subscribed(&exports.publisher)) {
+		exports.subscribed_ns = now_ns;
+		if (state->begin_ns)
+			return;
+		state->begin_ns = now_ns;
+		save_exports(instance);
+	} else if (state->begin_ns && now_ns - exports.subscribed_ns > EXPORTS_LINGER_NS) {
+		log_notice("no exporter is connected any longer: flows and drops are not exported");
+		state->begin_ns = 0;
+		state->sequence++; /* an exporter that returns finds a gap */
+		reported_flows_clear(&state->flows);
+		save_exports(instance);
+	}
+}
+
+/* `change` may be NULL. */
+static void export_event(struct event_view view, const struct reported_flow *change)
+{
+	struct export_state *state = &exports.state;
+	char text[EVENT_TEXT_LEN];
+	size_t bytes;
+
+	view.sequence = ++state->sequence;
+	bytes = event_json(&view, text);
+	export_journal_append(&exports.journal, state, change, view.event->slot, text);
+	if (!state->kept)
+		state->kept = kept_events_new();
+	kept_events_add(state->kept, view.sequence, view.event->slot, text);
+	send_text(&exports.publisher, text, bytes);
+}
+
+static enum flow_end_reason ending_of(const struct dfw_event *event, const struct vport *vport)
+{
+	const bool is_held = vport->config.flags & DFW_VPORT_HELD;
+
+	if (dfw_state_is_closed(event->state))
+		return ENDING_CLOSED;
+	if (event->type == DFW_EVENT_FLOW_READ)
+		return ENDING_NONE;
+	if (event->type == DFW_EVENT_FLOW_LEAVES)
+		return is_held ? ENDING_NONE : ENDING_FORCED; /* a migrating VM keeps its flows */
+	if (event->evicted)
+		return ENDING_EVICTED;
+	return event->reason == DFW_REASON_PASSED ? ENDING_EXPIRED : ENDING_FORCED;
+}
+
+/* See `known_since_ns` in struct flow_reading. Before the recording began, a flow may have been
+ * reported once it was an interval old. One from another host is remembered, unless the event of
+ * its copy was lost. */
+static int64_t known_since_ns(const struct instance *instance, const struct vport *vport)
+{
+	const int64_t interval_ns = (int64_t)(instance->config.flow_interval * SECOND_NS);
+	const uint64_t arrived_ns = vport->spec->arriving ? monotonic_ns() : vport->arrived_ns;
+	int64_t since_ns = INT64_MIN;
+
+	if (interval_ns)
+		since_ns = (int64_t)exports.state.begin_ns - interval_ns;
+	if (arrived_ns)
+		since_ns = MAX(since_ns, (int64_t)(arrived_ns - ARRIVAL_NS));
+	return since_ns;
+}
+
+/* Whether a round's reading can wait, since the counters keep what is not reported. The counters
+ * of a held vport are still being copied. */
+static bool postpones_report(const struct instance *instance, const struct vport *vport)
+{
+	return !instance->config.flow_interval || vport->config.flags & DFW_VPORT_HELD ||
+	       !is_subscribed(&exports.publisher);
+}
+
+static void export_flow(const struct events *events, const struct event_view *view)
+{
+	const struct vport *vport = events->vports->slots[view->event->slot];
+	struct dfw_event event = *view->event;
+	struct event_view report = *view;
+	struct reported_flow change;
+	struct flow_reading reading;
+	struct flow_delta delta;
+
+	if (!vport) /* its flows were reported when it left */
+		return;
+	reading = (struct flow_reading){vport->spec->uuid, view->event,
+					known_since_ns(events->instance, vport)};
+	if (event.type == DFW_EVENT_FLOW_READ && postpones_report(events->instance, vport)) {
+		reported_flows_keep(&exports.state.flows, &reading);
+		return;
+	}
+	if (!reported_flows_take(&exports.state.flows, &reading, &delta, &change)) {
+		export_journal_append(&exports.journal, &exports.state, &change, event.slot, NULL);
+		return;
+	}
+	delta.ending = ending_of(&event, vport);
+	event.type = delta.ending == ENDING_NONE ? DFW_EVENT_FLOW_ACTIVE : DFW_EVENT_FLOW_CLOSED;
+	report.event = &event;
+	report.delta = &delta;
+	report.rule = events_recent_rule_name(events, event.rule);
+	export_event(report, &change);
+}
+
+static void export_last_flows(void *events, const struct vport *vport)
+{
+	if (exports.state.begin_ns)
+		flow_rounds_leave(events, vport);
+}
+
+/* ---- The listener ---------------------------------------------------------------------------- */
+
+static int open_all(void *events)
+{
+	const struct instance *instance = ((const struct events *)events)->instance;
 	int r = open_publisher(instance, &all);
 
 	if (r < 0)
 		return r;
-	return open_publisher(instance, &ends);
+	exports.state.sequence = EXPORTS_FIRST_SEQUENCE;
+	exports.subscribed_ns = monotonic_ns();
+	run_dir_path(instance, "exports.journal", exports.journal.path);
+	export_journal_read(&exports.journal, &exports.state);
+	if (exports.state.begin_ns) {
+		/* If it cannot be rewritten, a later dfwd must not find it outdated. */
+		save_exports(instance);
+		if (exports.journal.fd < 0)
+			unlink(exports.journal.path);
+	}
+	return open_publisher(instance, &exports.publisher);
 }
 
 static bool hears_all(void)
@@ -111,22 +268,26 @@ static bool hears_all(void)
 
 static uint32_t wanted_types(void)
 {
-	if (hears_all())
-		return ALL;
-	if (is_subscribed(&ends))
-		return ENDS;
-	return 0;
+	uint32_t types = hears_all() ? WATCHED : 0;
+
+	if (exports.state.begin_ns || is_subscribed(&exports.publisher))
+		types |= EXPORTED;
+	return types;
 }
 
-static void expire_backlog(void *vports)
+static void tick_subscribers(void *part)
 {
-	(void)vports;
+	struct events *events = part;
+
 	if (monotonic_ns() >= backlog.until_ns)
 		backlog.until_ns = 0;
 	if (!hears_all())
 		kept_events_free(TAKE_PTR(all.kept));
-	if (!is_subscribed(&ends))
-		kept_events_free(TAKE_PTR(ends.kept));
+	follow_exporters(events->instance);
+	if (flow_rounds_tick(events))
+		reported_flows_end_round(&exports.state.flows);
+	if (exports.state.begin_ns && export_journal_needs_rewrite(&exports.journal))
+		save_exports(events->instance);
 }
 
 static struct event_backlog read_backlog(const struct publisher *publisher, struct arena *arena,
@@ -149,10 +310,13 @@ static struct event_backlog read_backlog(const struct publisher *publisher, stru
 
 struct event_backlog subscribers_backlog(struct arena *arena, const struct event_poll *poll)
 {
+	const struct publisher exported = {.sequence = exports.state.sequence,
+					   .kept = exports.state.kept};
 	uint64_t since = all.sequence;
 
 	if (poll->since)
-		return read_backlog(poll->exports ? &ends : &all, arena, poll->since, poll->topics);
+		return read_backlog(poll->exports ? &exported : &all, arena, poll->since,
+				    poll->topics);
 	if (!backlog.until_ns && getrandom(&backlog.id, sizeof(backlog.id), 0) < 0)
 		backlog.id++;
 	backlog.until_ns = monotonic_ns() + BACKLOG_NS;
@@ -162,19 +326,28 @@ struct event_backlog subscribers_backlog(struct arena *arena, const struct event
 	return read_backlog(&all, arena, since, poll->topics);
 }
 
-static void take_all(void *vports, const struct event_view *view)
+static void take_all(void *part, const struct event_view *view)
 {
-	(void)vports;
+	const struct events *events = part;
+	const uint32_t type = HEARS(view->event->type);
+
 	if (view->event->type == DFW_EVENT_DROP && view->event->reason == DFW_REASON_FOR_OTHERS)
 		return;
-	if (hears_all())
+	if (type & WATCHED && hears_all())
 		publish_event(&all, view);
-	if (HEARS(view->event->type) & ENDS && is_subscribed(&ends))
-		publish_event(&ends, view);
+	if (!exports.state.begin_ns)
+		follow_exporters(events->instance);
+	if (!exports.state.begin_ns)
+		return;
+	if (type & PACKETS)
+		export_event(*view, NULL);
+	else if (type & EXPORTED)
+		export_flow(events, view);
 }
 
-static void take_own(void *vports, char topic, const struct event_record *event)
+static void take_own(void *events, char topic, const struct event_record *event)
 {
+	const struct vports *vports = ((const struct events *)events)->vports;
 	struct event_record numbered = *event;
 	_cleanup_json_ json_t *json = NULL;
 	_cleanup_free_ char *text = NULL;
@@ -193,21 +366,26 @@ static void take_own(void *vports, char topic, const struct event_record *event)
 	free(message);
 }
 
-static void close_all(void *vports)
+static void close_all(void *events)
 {
-	const struct instance *instance = ((const struct vports *)vports)->instance;
+	const struct instance *instance = ((const struct events *)events)->instance;
 
 	backlog.until_ns = 0;
 	close_publisher(instance, &all);
-	close_publisher(instance, &ends);
+	close_publisher(instance, &exports.publisher);
+	cleanup_close(&exports.journal.fd);
+	kept_events_free(TAKE_PTR(exports.state.kept));
+	reported_flows_clear(&exports.state.flows);
+	exports.state.begin_ns = 0;
 }
 
 const struct listener listener_subscribers = {
-	.types = ALL,
+	.types = WATCHED | EXPORTED,
 	.open = open_all,
 	.wants = wanted_types,
 	.take = take_all,
 	.take_own = take_own,
-	.tick = expire_backlog,
+	.vport_leaves = export_last_flows,
+	.tick = tick_subscribers,
 	.close = close_all,
 };

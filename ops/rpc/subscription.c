@@ -12,12 +12,48 @@
 #define SHORT_BURST   16  /* a burst of up to this many events cannot have overflowed the socket */
 #define RETRY_MS      200 /* the pause after a failed attempt to connect */
 
+/* Asks dfwd for the events after `since`. Returns false if that fails. */
+static bool ask_for_backlog(const struct subscription *subscription, struct arena *arena,
+			    uint64_t since, struct event_backlog *backlog)
+{
+	const struct dfw_context context = {.instance = subscription->instance, .local = true};
+	const struct event_poll poll = {
+		.topics = "", .since = since, .exports = subscription->exports};
+
+	if (operation_invoke(events, &context, arena, &poll, backlog) == 0)
+		return true;
+	failure_forget();
+	return false;
+}
+
+/* Finds where a subscriber of exports.sock goes on. A new one begins with the next event. Returns
+ * false if dfwd does not answer. */
+static bool find_position(struct subscription *subscription)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct event_backlog backlog;
+
+	if (daemon_running(subscription->instance, DFWD) <= 0 ||
+	    !ask_for_backlog(subscription, &arena, INT64_MAX, &backlog))
+		return false;
+	if (!subscription->delivered)
+		subscription->delivered = backlog.last;
+	else if (subscription->delivered > backlog.last) /* dfwd has lost its numbers */
+		subscription->delivered = EXPORTS_FIRST_SEQUENCE;
+	subscription->received = subscription->delivered;
+	subscription->is_behind = subscription->delivered != 0;
+	return true;
+}
+
 int subscription_open(struct subscription *subscription)
 {
 	const char *file = subscription->exports ? "exports.sock" : "events.sock";
-	const int nn = daemon_socket(subscription->instance, DFWD, NN_SUB, file);
 	const int bytes = RECEIVE_BYTES;
+	int nn;
 
+	if (subscription->exports && !find_position(subscription))
+		return -ECONNREFUSED;
+	nn = daemon_socket(subscription->instance, DFWD, NN_SUB, file);
 	if (nn < 0)
 		return nn;
 	/* Gaps in the sequence numbers show losses only if all topics are subscribed. */
@@ -43,16 +79,10 @@ void subscription_close(struct subscription *subscription)
 static bool fetch_backlog(struct subscription *subscription, struct arena *arena,
 			  struct received_events *events)
 {
-	const struct dfw_context context = {.instance = subscription->instance, .local = true};
-	const struct event_poll poll = {
-		.topics = "", .since = subscription->delivered, .exports = subscription->exports};
 	struct event_backlog backlog;
 
-	if (operation_invoke(events, &context, arena, &poll, &backlog) < 0) {
-		failure_forget();
-		return false;
-	}
-	if (backlog.last <= subscription->delivered)
+	if (!ask_for_backlog(subscription, arena, subscription->delivered, &backlog) ||
+	    backlog.last <= subscription->delivered)
 		return false;
 	subscription->delivered = backlog.last;
 	*events = (struct received_events){backlog.events, backlog.missed};
@@ -75,7 +105,9 @@ static void take_published(struct subscription *subscription, struct arena *aren
 			   const char *message, struct received_events *events)
 {
 	const uint64_t sequence = sequence_of_message(message);
-	const bool dfwd_has_restarted = sequence <= subscription->received;
+	/* The numbers of exports.sock begin anew only with a connection, see find_position(). */
+	const bool dfwd_has_restarted =
+		!subscription->exports && sequence <= subscription->received;
 
 	subscription->received = sequence;
 	subscription->nr_in_burst++;
@@ -104,11 +136,17 @@ static void end_burst(struct subscription *subscription, struct arena *arena,
 	subscription->nr_in_burst = 0;
 }
 
+static bool has_reconnected(const struct subscription *subscription)
+{
+	return nn_get_statistic(subscription->nn, NN_STAT_ESTABLISHED_CONNECTIONS) > 1;
+}
+
 /* nanomsg 1.1.5 reconnects by itself, but keeps the state of the lost connection, and may then
  * refuse every later one. So a lost connection gets a new socket. */
 static void close_if_disconnected(struct subscription *subscription)
 {
-	if (nn_get_statistic(subscription->nn, NN_STAT_CURRENT_CONNECTIONS) == 0)
+	if (nn_get_statistic(subscription->nn, NN_STAT_CURRENT_CONNECTIONS) == 0 ||
+	    (subscription->exports && has_reconnected(subscription)))
 		subscription_close(subscription);
 }
 
@@ -120,6 +158,11 @@ int subscription_receive(struct subscription *subscription, struct arena *arena,
 		if (wait)
 			sleep_ms(RETRY_MS);
 		return 0;
+	}
+	if (subscription->is_behind) {
+		subscription->is_behind = false;
+		if (fetch_backlog(subscription, arena, events))
+			return 0;
 	}
 	while (events->messages.nr == 0) {
 		char *message = NULL;
@@ -135,6 +178,12 @@ int subscription_receive(struct subscription *subscription, struct arena *arena,
 		}
 		if (bytes < 0)
 			return -nn_errno();
+		if (subscription->exports && has_reconnected(subscription)) {
+			/* The backlog has this event, too. */
+			nn_freemsg(message);
+			subscription_close(subscription);
+			return 0;
+		}
 		take_published(subscription, arena, arena_copy(arena, message, (size_t)bytes),
 			       events);
 		nn_freemsg(message);

@@ -4,7 +4,11 @@
 
 /* Receives the events of this host's dfwd, each at most once and in order. A full socket drops the
  * events of all vports alike, so those that it has dropped are fetched from dfwd's backlog, in
- * which each vport has a share. */
+ * which each vport has a share.
+ *
+ * The numbers of exports.sock continue through restarts of dfwd. So a subscriber also gets the
+ * events that it has missed while it was not connected, and a new process may begin with the
+ * `delivered` of an earlier one. */
 
 #include "common/encoding/record.h"
 
@@ -15,6 +19,7 @@ struct subscription {
 
 	uint64_t received;    /* the sequence number of the socket's last event; 0: none */
 	uint64_t delivered;   /* the same for the last event that the caller has got */
+	bool is_behind;	      /* exports.sock was just opened, and the backlog is not fetched yet */
 	uint64_t nr_in_burst; /* events since the socket was last idle */
 };
 

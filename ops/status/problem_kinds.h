@@ -55,6 +55,9 @@
 	  "free memory on the host, or raise the memory limit of the cgroups that contain dfwd") \
 	X(NEAR_FLOW_LIMIT, "near-flow-limit", false, \
 	  "raise `max-flows` in its profile, which takes effect at once") \
+	X(HALF_OPEN_LIMIT, "half-open-limit", false, \
+	  "raise `max-half-open` in its profile; or look for a scan or a flood with `dfwctl flow " \
+	  "list --vport VPORT`") \
 	X(SETTING_OVERRIDDEN, "setting-overridden", false, \
 	  "hand the setting back, or change it on the platform; see `dfwctl vm show VM`") \
 	X(SETTINGS_MISSED, "settings-missed", false, \

@@ -169,6 +169,11 @@ static void judge_flow_usage(struct findings at, const struct flow_usage *usage)
 		add_problem(at, PROBLEM_FLOW_MEMORY,
 			    "the kernel has recently had no memory for its new flows: "
 			    "check the host's memory, and the limits of dfwd's cgroups");
+	if (usage->answers_lost_ago_s.set)
+		add_problem(
+			at, PROBLEM_HALF_OPEN_LIMIT,
+			"it has recently evicted unanswered flows, and dropped answers that had "
+			"no flow: raise max-half-open in its profile");
 	if (usage->no_room_ago_s.set)
 		add_problem(at, PROBLEM_FLOW_LIMIT,
 			    "it has recently refused new flows at its limit of %" PRIu64

@@ -75,33 +75,33 @@ RECORD_DECLARE(vport_grant, VPORT_GRANT_FIELDS);
 
 /* The part of the status that only the vport's own host knows. The counters are null if the vport
  * is not in the kernel. */
-#define VPORT_LOCAL_STATUS_FIELDS(F)                                                               \
-	F(boolean, found, TENANT, "only if dfwd has found its device by the VM's MAC address",     \
-	  .omit_empty = true)                                                                      \
-	F(optional_string, pattern, TENANT,                                                        \
-	  "the device name pattern of dfwd's configuration that made it; empty: made by `vport "   \
-	  "add`")                                                                                  \
-	F(string_list, derived_ips, TENANT,                                                        \
-	  "the link-local addresses derived from its MAC addresses")                               \
-	F(i64, confirm_left_s, TENANT,                                                             \
-	  "only during a commit-confirm: seconds until it returns to monitor mode",                \
-	  .omit_empty = true)                                                                      \
-	F(boolean, adopts, TENANT,                                                                 \
-	  "true: TCP connections that are older than the vport may still go on")                   \
-	F(optional_i64, slot, TENANT,                                                              \
-	  "its index in the kernel's maps; null: it is not in the kernel")                         \
-	F(optional_i64, flows, TENANT, "number of confirmed flows")                                \
-	F(optional_i64, live_flows, TENANT, "those of them that have not ended")                   \
-	F(optional_i64, max_flows, TENANT, "the limit of its live flows")                          \
-	F(optional_i64, tombstones_lost, TENANT,                                                   \
-	  "number of ended flows that the kernel had no space to remember; if one was killed, "    \
-	  "`adopts` ends")                                                                         \
-	F(optional_i64, flows_unreported, TENANT,                                                  \
-	  "number of unanswered flows and unfinished handshakes that newer ones evicted while an " \
-	  "exporter listened; they have no record")                                                \
-	F(optional_i64, names_evicted, TENANT,                                                     \
-	  "number of host names and addresses from DNS that were forgotten for lack of space")     \
-	F(optional_i64, dns_unread, TENANT,                                                        \
+#define VPORT_LOCAL_STATUS_FIELDS(F)                                                             \
+	F(boolean, found, TENANT, "only if dfwd has found its device by the VM's MAC address",   \
+	  .omit_empty = true)                                                                    \
+	F(optional_string, pattern, TENANT,                                                      \
+	  "the device name pattern of dfwd's configuration that made it; empty: made by `vport " \
+	  "add`")                                                                                \
+	F(string_list, derived_ips, TENANT,                                                      \
+	  "the link-local addresses derived from its MAC addresses")                             \
+	F(i64, confirm_left_s, TENANT,                                                           \
+	  "only during a commit-confirm: seconds until it returns to monitor mode",              \
+	  .omit_empty = true)                                                                    \
+	F(boolean, adopts, TENANT,                                                               \
+	  "true: TCP connections that are older than the vport may still go on")                 \
+	F(optional_i64, slot, TENANT,                                                            \
+	  "its index in the kernel's maps; null: it is not in the kernel")                       \
+	F(optional_i64, flows, TENANT, "number of confirmed flows")                              \
+	F(optional_i64, live_flows, TENANT, "those of them that have not ended")                 \
+	F(optional_i64, max_flows, TENANT, "the limit of its live flows")                        \
+	F(optional_i64, tombstones_lost, TENANT,                                                 \
+	  "number of ended flows that the kernel had no space to remember; if one was killed, "  \
+	  "`adopts` ends")                                                                       \
+	F(optional_i64, flows_unreported, TENANT,                                                \
+	  "number of unanswered flows and unfinished handshakes that newer ones have evicted; "  \
+	  "they have no record")                                                                 \
+	F(optional_i64, names_evicted, TENANT,                                                   \
+	  "number of host names and addresses from DNS that were forgotten for lack of space")   \
+	F(optional_i64, dns_unread, TENANT,                                                      \
 	  "number of DNS messages and segments that passed without being read in full")
 RECORD_DECLARE(vport_local_status, VPORT_LOCAL_STATUS_FIELDS);
 

@@ -167,16 +167,20 @@ static bool has_counts(const uint8_t *addresses, uint32_t bytes, uint32_t packet
 
 static void test_senders(void)
 {
-	TEST("syslog gets the denied packets, and not those that passed")
+	TEST("syslog gets the denied packets, and those that a rule logs")
 	{
 		_cleanup_close_ int fd = bind_place(SOCK_DGRAM);
 
 		export_start("syslog");
-		/* dfwd may read the first test's drop only now. That one has another source. */
-		CHECK(arrives(fd, passes_and_is_denied, "SRC=10.77.0.30", 14));
+		/* This comes first, since dfwd may read the first test's drop only now. */
+		CHECK(arrives(fd, passes_and_is_denied, "VERDICT=allow IN= OUT=vm1 SRC=10.77.0.30",
+			      40));
+		CHECK(has_words((char *)message, "<134>1 * allow *DPT=80 *RULE=default/www"));
+		CHECK(arrives(fd, passes_and_is_denied, "SPT=4000 DPT=23 ", 16));
 		CHECK(has_words((char *)message,
-				"<132>1 *IN= OUT=vm1 SRC=10.77.0.30 DST=10.77.0.1 LEN=40 PROTO=TCP "
-				"SPT=4000 DPT=23 REASON=default *Port: 23 TCP Blocked"));
+				"<132>1 *VERDICT=drop IN= OUT=vm1 SRC=10.77.0.30 DST=10.77.0.1 "
+				"LEN=40 PROTO=TCP "
+				"SPT=4000 DPT=23 FLAGS=SYN REASON=default RULE=default%20in"));
 		export_end();
 	}
 	TEST("IPFIX gets a record for each direction of a flow that has ended")
@@ -306,9 +310,9 @@ static void test_marks(void)
 		CHECK(does("vport set vm2 --network acme/front --mode monitor"));
 		export_start("syslog");
 		CHECK(arrives(fd, would_be_denied, "SRC=10.77.0.70", 14));
-		CHECK(has_words((char *)message,
-				" would-drop *OUT=vm2 * NETWORK=acme/front WOULD_DROP"));
-		CHECK(!strstr((char *)message, "Blocked"));
+		CHECK(has_words(
+			(char *)message,
+			" would-drop *VERDICT=would-drop IN= OUT=vm2 * NETWORK=acme/front"));
 		export_end();
 	}
 	TEST("so does IPFIX")
@@ -358,7 +362,7 @@ static void test_vlan(void)
 		CHECK(does("vport set vm1 --vlan 300"));
 		CHECK(applies("tagged: drop in vlan 300\ndefault in allow\nprofile small { }\n"));
 		export_start("syslog");
-		CHECK(arrives(fd, is_denied_in_vlan, "tagged\" VLAN=300 ", 17));
+		CHECK(arrives(fd, is_denied_in_vlan, "tagged VLAN=300", 15));
 		export_end();
 		export_start("ipfix");
 		CHECK(arrives(fd, is_denied_in_vlan, fields, sizeof(fields)));

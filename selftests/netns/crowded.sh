@@ -49,6 +49,14 @@ it "status fails" not saying ctl status
 it "...names the vport" says 'vm1.*refused new flows.*200' status
 it "...and the cure" says 'raise .?max-flows' status
 
+is_blamed() { says 'vm1 has evicted.*raise max-half-open' status; }
+must "the VM's queries outnumber max-half-open" loses 0 query 10000 1000
+it "their evictions are counted without an exporter" says '"flows_unreported": *[1-9]' \
+    -j vport show vm1
+it "...but are no problem by themselves" not is_blamed
+must "the answers to the first ones drop" loses 10 answer 10000 10
+it "status names the vport and the setting" until_true 30 is_blamed
+
 raises_under_traffic() {
     local flows churn
     limit 1000 && background churn "${LOAD[@]}" churn 100000 "$TMP/stop" && churn=$LAST &&

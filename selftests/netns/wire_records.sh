@@ -51,18 +51,18 @@ must "a VM's drops are exported" up
 
 logged() { grep -Eq -- "$1" "$TMP/lines" || because "$(cut -d ']' -f 2- "$TMP/lines")"; }
 it "an ICMP error has its own header, and the quoted flow beside it" logged \
-    'SRC=192.0.2.1 .*ICMP TYPE=3 CODE=1 .*QUOTED="tcp 10.77.0.1:40000 > 198.51.100.77:443"$'
-it "...so has one of ICMPv6" logged 'SRC=2001:db8::1 .*TYPE=1 CODE=3 .*> \[2001:db8::77\]:443"$'
+    'SRC=192.0.2.1 .*ICMP TYPE=3 CODE=1 .*QUOTED=tcp%2010.77.0.1:40000%20>%20198.51.100.77:443$'
+it "...so has one of ICMPv6" logged 'SRC=2001:db8::1 .*TYPE=1 CODE=3 .*>%20\[2001:db8::77\]:443$'
 it "...and long options do not hide its sender" logged 'SRC=2001:db8::2 .*PROTO=ICMP6 REASON'
-it "nor do they hide ports" logged 'SRC=2001:db8::3 .*SPT=3 DPT=23 .*TCP Blocked$'
+it "nor do they hide ports" logged 'SRC=2001:db8::3 .*SPT=3 DPT=23 FLAGS=SYN '
 it "an echo reply is no request" logged 'SRC=192.0.2.2 .*TYPE=0 '
 it "a later fragment has no ports" logged 'SRC=192.0.2.3 .*FRAG=800 PROTO=UDP REASON'
 it "a packet that is dropped early has its ports" logged 'SRC=192.0.2.4 .*SPT=4 DPT=80 '
 it "...and its addresses" logged 'SRC=192.0.2.5 .*SPT=5 DPT=53 REASON=ip-option'
 it "IPv6 cannot pose as IPv4" logged 'SRC=::ffff:192.0.2.8 '
-it "a stray segment gets nobody banned" logged 'SRC=192.0.2.6 .*REASON=tcp-no-flow RULE=""$'
+it "a stray segment has no rule" logged 'SRC=192.0.2.6 .*REASON=tcp-no-flow RULE=$'
 it "a frame for another station shows only its MACs" logged 'bb:bb MACPROTO=0800 REASON=dest'
-it "ARP spoofing is logged" logged "MACSRC=$MAC .*arp-spoof .*ARP_SENDER=10.77.0.99 "
+it "ARP spoofing is logged" logged "MACSRC=$MAC .*arp-spoof .*ARPSENDER=10.77.0.99 "
 it "ND spoofing names its target" logged 'TYPE=136 .*nd-spoof .*TARGET=fd77::99$'
 it "a forbidden EtherType is logged" logged "MACSRC=$MAC .*MACPROTO=88b5 REASON=ethertype"
 

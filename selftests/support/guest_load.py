@@ -125,6 +125,12 @@ class Guest:
         return (self.send(flow, client, UDP, struct.pack("!HHH2x", port, service, 8)) and
                 self.send(flow, 1 - client, UDP, struct.pack("!HHH2x", service, port, 8)))
 
+    def query(self, flow):
+        return self.send(flow, GUEST, UDP, struct.pack("!HHH2x", 1024 + flow % PORTS, 53, 8))
+
+    def answer(self, flow):
+        return self.send(flow, PEER, UDP, struct.pack("!HHH2x", 53, 1024 + flow % PORTS, 8))
+
     def walk(self, flow):
         return all(self.ask(flow, 161) for _ in range(4))
 

@@ -278,7 +278,7 @@ int main(void)
 	if (!CHECK(is_readable(collector, TIMEOUT_MS)))
 		return check_done();
 	ipfix_worker.output = accept(collector, NULL, NULL);
-	TEST("a denied packet has a line and a record, and an allowed one has neither")
+	TEST("a denied packet has a line and a record, and a logged one a line")
 	{
 		check_recorded("selftests/data/exports", "packets", take_event);
 	}

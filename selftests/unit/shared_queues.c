@@ -3,8 +3,8 @@
  * share. */
 #include "libdfw/control/audit_log.h"
 #include "selftests/unit/check.h"
-#include "export/exported_flow.h"
 #include "loader/state/kept_events.h"
+#include "loader/state/reported_flows.h"
 #include "common/base/util.h"
 
 static size_t nr_lost_entries;
@@ -64,19 +64,24 @@ static void test_events(void)
 	}
 }
 
-/* Returns the packets that dfw-export reports of a flow that has had `packets` in all. */
+static struct reported_flows reported;
+
+/* Returns the packets that dfwd exports of a flow that has had `packets` in all. */
 static uint64_t exported_packets(const char *vport, uint32_t number, bool active, uint64_t packets)
 {
-	struct exported_flow flow = {.vport = vport,
-				     .active = active,
-				     .source_port = (uint16_t)number,
-				     .destination_port = (uint16_t)(number >> 16),
-				     .start_ms = INT64_MAX,
-				     .packets = {packets}};
+	const struct dfw_event event = {
+		.type = active ? DFW_EVENT_FLOW_READ : DFW_EVENT_FLOW_CLOSED,
+		.key = {.local_port = (uint16_t)number, .remote_port = (uint16_t)(number >> 16)},
+		.packets = {packets},
+	};
+	const uint8_t uuid[16] = {(uint8_t)vport[0]};
+	struct reported_flow change;
+	struct flow_delta delta;
 
-	if (!exported_flow_since(&flow))
+	if (!reported_flows_take(&reported, &(struct flow_reading){uuid, &event, 0}, &delta,
+				 &change))
 		return 0;
-	return flow.packets[DFW_ORIG];
+	return delta.packets.orig;
 }
 
 static void test_long_flows(void)
@@ -91,6 +96,7 @@ static void test_long_flows(void)
 		CHECK(exported_packets("quiet", 0, true, 5) == 5);
 		CHECK(exported_packets("quiet", 0, true, 7) == 2);
 		CHECK(exported_packets("quiet", 0, false, 8) == 1);
+		reported_flows_clear(&reported);
 	}
 }
 

@@ -1,0 +1,121 @@
+#!/usr/bin/python3
+# SPDX-License-Identifier: GPL-2.0
+"""The traffic and the judge of ipfix_moves.sh.
+
+ipfix_moves.py serve                   echoes on TCP and UDP port 7000
+ipfix_moves.py talk ADDRESS SEED STOP  talks to such a server at random, until the file STOP exists;
+                                       it opens no connections while STOP-opening exists
+ipfix_moves.py judge RECORDS PCAP..    compares nfdump's records with the packets that have arrived
+"""
+import collections
+import os
+import random
+import socket
+import struct
+import sys
+import threading
+import time
+
+ECHO, CLOSED, SINK = 7000, 7001, 7002
+SLACK_S = 0.5  # the datapath's clock is coarse, and stands still on a busy machine
+ENDED = 3
+
+
+def in_background(function, *arguments):
+    threading.Thread(target=function, args=arguments, daemon=True).start()
+
+
+def echo_stream(connection):
+    with connection:
+        while data := connection.recv(999):
+            connection.sendall(data)
+
+
+def echo_datagrams():
+    server = socket.socket(type=socket.SOCK_DGRAM)
+    server.bind(("", ECHO))
+    while True:
+        server.sendto(*server.recvfrom(999))
+
+
+def serve():
+    sink = socket.socket(type=socket.SOCK_DGRAM)
+    sink.bind(("", SINK))
+    in_background(echo_datagrams)
+    server = socket.create_server(("", ECHO))
+    while True:
+        in_background(echo_stream, server.accept()[0])
+
+
+def talk(address, seed, stop):
+    dice = random.Random(seed)
+    datagrams = socket.socket(type=socket.SOCK_DGRAM)
+    streams = [socket.create_connection((address, ECHO)) for _ in range(3)]
+    while not os.path.exists(stop):
+        data = bytes(dice.randrange(1, 900))
+        datagrams.sendto(data, (address, dice.choice((ECHO, SINK))))
+        stream = dice.choice(streams)
+        stream.sendall(data)
+        stream.recv(len(data), socket.MSG_WAITALL)
+        choice = dice.randrange(60)
+        if choice == 0:
+            with socket.socket() as attempt:
+                attempt.connect_ex((address, CLOSED))
+        elif choice <= 2 and not os.path.exists(stop + "-opening"):
+            if choice == 2:  # by a reset
+                streams[-1].setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            streams.pop().close()
+            streams.append(socket.create_connection((address, ECHO)))
+        time.sleep(0.02)
+    for stream in streams:
+        stream.close()
+
+
+def read_capture(path, packets):
+    """Adds (time, IP bytes) to the list of each packet's direction of its flow."""
+    with open(path, "rb") as file:
+        file.read(24)
+        while len(head := file.read(16)) == 16:
+            seconds, microseconds, captured, _ = struct.unpack("=4I", head)
+            ip = file.read(captured)[14:]
+            ports = struct.unpack("!HH", ip[20:24])
+            key = (ip[9], socket.inet_ntoa(ip[12:16]), *ports)
+            packets[key].append((seconds + microseconds / 1e6, int.from_bytes(ip[2:4], "big")))
+
+
+def faults_of(key, packets, records):
+    def carried(start, end):
+        return sum(size for when, size in packets if start <= when <= end)
+
+    sums = sum(record[2] for record in records), sum(record[3] for record in records)
+    wanted = len(packets), sum(size for _, size in packets)
+    if sums != wanted:
+        yield f"{key} has {wanted} packets and bytes, and its records {sums}"
+    for start, end, _, size, _ in records:
+        least = carried(start + SLACK_S, end - SLACK_S)
+        most = carried(start - SLACK_S, end + SLACK_S)
+        if not least <= size <= most:
+            yield f"{key} has {least} to {most} bytes from {start} to {end}, and its record {size}"
+
+
+def judge(path, *captures):
+    packets, records = collections.defaultdict(list), collections.defaultdict(list)
+    for capture in captures:
+        read_capture(capture, packets)
+    with open(path, encoding="ascii") as file:
+        for line in file:
+            protocol, source, source_port, port, start, duration, *counts = line.split()
+            key = (int(protocol), source, int(source_port), int(port))
+            end = float(start) + float(duration)
+            records[key].append((float(start), end, *map(int, counts)))
+    faults = [fault for key in {*packets, *records}
+              for fault in faults_of(key, packets[key], records[key])]
+    ended = {frozenset(key[2:]) for key in records for one in records[key] if one[4] == ENDED}
+    faults += [f"{key} is not reported as ended" for key in packets
+               if key[0] == socket.IPPROTO_TCP and frozenset(key[2:]) not in ended]
+    print(*faults[:8], f"{len(packets)} directions, {sum(map(len, records.values()))} records",
+          sep="\n")
+    sys.exit(bool(faults) or len(packets) < 10)
+
+
+{"serve": serve, "talk": talk, "judge": judge}[sys.argv[1]](*sys.argv[2:])
