@@ -183,6 +183,8 @@ static int compare_vport(struct drift *drift, size_t i)
 		return r;
 	if (drift->probe)
 		compare_device(drift, vport);
+	if (config.flags & DFW_VPORT_MONITOR && !(vport->config.flags & DFW_VPORT_MONITOR))
+		add_drift(drift, vport, "the kernel only monitors it");
 	if (!wanted != !(config.flags & DFW_VPORT_READY)) {
 		add_drift(drift, vport,
 			  wanted ? "it has no rules" : "it has rules that belong to no policy");
