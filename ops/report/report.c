@@ -11,6 +11,7 @@
 #include "ops/flows/flow_log.h"
 #include "ops/policy/analysis.h"
 #include "ops/policy/rules.h"
+#include "ops/rpc/instance.h"
 #include "ops/status/problems.h"
 #include "policy/analyse/unaddressed.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -198,8 +199,9 @@ static void add_exposed(struct reporting *work, const struct reported_vport *own
 }
 
 /* Adds the devices without a vport, and the errors. `differing` gets the names of the hosts whose
- * kernels may have other rules than the policy's. */
-static int read_problems(struct reporting *work, struct string_list *differing)
+ * kernels may have other rules than the policy's, and `lagging` those that lack a change. */
+static int read_problems(struct reporting *work, struct string_list *differing,
+			 struct string_list *lagging)
 {
 	const struct host_status_arguments arguments = {.warnings = true, .skip_assertions = true};
 	struct arena *arena = work->arena;
@@ -207,10 +209,13 @@ static int read_problems(struct reporting *work, struct string_list *differing)
 	const int r = operation_invoke(host_status, work->context, arena, &arguments, &status);
 
 	list_for_each (problem, &status.problems) {
+		const bool lags =
+			problem->name == PROBLEM_LAG || problem->name == PROBLEM_NOT_REALISED;
 		const char *text = problem->text;
 
-		if (problem->name == PROBLEM_DRIFT || problem->name == PROBLEM_LAG ||
-		    problem->name == PROBLEM_NOT_REALISED)
+		if (lags)
+			string_list_add(arena, lagging, string_or(problem->host, ""));
+		if (lags || problem->name == PROBLEM_DRIFT)
 			string_list_add(arena, differing, string_or(problem->host, ""));
 		if (problem->name == PROBLEM_UNGUARDED && !work->context->view)
 			*list_push(arena, &work->report->vms) =
@@ -227,11 +232,14 @@ static int read_problems(struct reporting *work, struct string_list *differing)
 	return r;
 }
 
+/* The report is about this host's policy and its list of vports. If it lags, the other hosts may
+ * already enforce newer ones. */
 static int read_enforcement(struct reporting *work)
 {
-	struct string_list differing = {};
+	_cleanup_free_ char *own_host = own_host_name(work->context->instance);
+	struct string_list differing = {}, lagging = {};
 	struct vport_info_list listed;
-	int r = read_problems(work, &differing);
+	int r = read_problems(work, &differing, &lagging);
 
 	if (r < 0)
 		return r;
@@ -254,6 +262,9 @@ static int read_enforcement(struct reporting *work)
 		else if (string_list_has(&differing, string_or(own->host, "")))
 			add_exposed(work, own, EXPOSURE_UNCONFIRMED,
 				    "the host's kernel may have other rules");
+		else if (own_host && string_list_has(&lagging, own_host))
+			add_exposed(work, own, EXPOSURE_UNCONFIRMED,
+				    "the reporting host lags, so this one may have newer rules");
 	}
 	return r;
 }
