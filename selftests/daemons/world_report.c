@@ -10,6 +10,7 @@
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/classifier/random.h"
 #include "selftests/support/world/world.h"
+#include "selftests/unit/recorded.h"
 
 #define text(...)   arena_printf(&arena, __VA_ARGS__)
 #define PICK(array) ((array)[below(ARRAY_SIZE(array))])
@@ -123,6 +124,8 @@ static const struct {
 	{"a group of all addresses does not empty the internet",
 	 "group all { 0.0.0.0/0, ::/0 }\na: allow in from all to db service ssh", "", "(internet)",
 	 "db", "open; tcp 22 by default/a"},
+	{"a public /8 is a zone", "group wide { 8.0.0.0/8, 2000::/8 }", "", "wide", "db", "closed"},
+	{"a shorter prefix is none", "group wide { 2000::/7 }", "", "wide", "db", "empty"},
 	{"a group of a VM's addresses is not called closed", "group routed { 10.1.0.0/30 }",
 	 "--ip 10.1.0.0/28", "routed", "db", "empty"},
 	{"a host name may lead into a group",
@@ -137,10 +140,44 @@ static const struct {
 	 "unproven; address-spaces"},
 };
 
+/* Leaves out the style, the time and the version. */
+static void record_page(FILE *out)
+{
+	char *rest = strstr(printed, "<article>");
+
+	while (rest && *rest) {
+		const char *line = strsep(&rest, "\n");
+
+		if (!strstr(line, "<dt>Created") && !strstr(line, "<footer>"))
+			fprintf(out, "> %s\n", line);
+	}
+}
+
+static void take_line_of_pages(const char *line, FILE *out)
+{
+	static const char *policy = "", *vports = "";
+	const char *rest = line + strcspn(line, " ") + 1;
+
+	if (begins_with(line, "policy ")) {
+		policy = text("%s%s\n", policy, rest);
+	} else if (begins_with(line, "vport ")) {
+		vports = text("%s%s\n", vports, rest);
+	} else {
+		CHECK(writes(POLICY_FILE, policy));
+		CHECK(writes(VPORTS, vports));
+		CHECK(does(text("%s " OFFLINE, line)));
+		record_page(out);
+	}
+}
+
 static void test_files(void)
 {
 	const char *many = FLEET;
 
+	TEST("the pages are as recorded")
+	{
+		check_recorded("selftests/data/reports", "pages", take_line_of_pages);
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(cases); i++)
 		TEST(cases[i].name)
 		{
@@ -159,6 +196,21 @@ static void test_files(void)
 		CHECK_TEXT(cell_text("web", "db"), "open; tcp 5432 by default/pg");
 		CHECK(reports(OFFLINE " --only db"));
 		CHECK_TEXT(cell_text("(others)", "db"), "open; tcp 5432 by default/pg");
+	}
+	TEST("the last of 2,000 zones says that it has all further vports")
+	{
+		struct memory_stream vports;
+
+		memory_stream_open(&vports);
+		for (int i = 1; i <= 2000; i++)
+			fprintf(vports.out, "x%d --mac 02:00:00:01:%02x:%02x --ip 10.1.%d.%d\n", i,
+				i / 256, i % 256, i / 256, i % 256);
+		CHECK(writes(POLICY_FILE, "default drop\n"));
+		CHECK(writes(VPORTS, memory_stream_close(&vports, &arena)));
+		if (CHECK(reports(OFFLINE " --by vport")) && CHECK_EQ(report.zones.nr, 2000)) {
+			CHECK_TEXT(report.zones.items[1999].name, "(others)");
+			CHECK_EQ(report.zones.items[1999].vms, 3);
+		}
 	}
 	TEST("the report lists a group's addresses")
 	{
@@ -629,7 +681,7 @@ static void test_host(void)
 		CHECK(enforces(SITE "vendor: allow in service tcp 3389\n"));
 		CHECK(shows("audit --csv --last 1", "- admin: allow*+ vendor: allow"));
 		CHECK(!strstr(printed, "postgres"));
-		CHECK(shows("report", "<del>-admin: *<ins>+vendor: "));
+		CHECK(shows("report", "<span class=dim>@ *<del>-admin: *<ins>+vendor: "));
 	}
 	TEST("so has a change that is taken back for lack of confirmation")
 	{

@@ -102,6 +102,14 @@ static struct nlmsghdr *put_link(char *buffer, const struct device *device, uint
 		mnl_attr_put_u32(message, IFLA_LINK_NETNSID, device->pid);
 	if (device->peer)
 		mnl_attr_put_u32(message, IFLA_LINK, device->peer);
+	if (device->xdp) {
+		struct nlattr *xdp = mnl_attr_nest_start(message, IFLA_XDP);
+
+		mnl_attr_put_u8(message, IFLA_XDP_ATTACHED,
+				device->generic ? XDP_ATTACHED_SKB : XDP_ATTACHED_DRV);
+		mnl_attr_put_u32(message, IFLA_XDP_PROG_ID, device->xdp);
+		mnl_attr_nest_end(message, xdp);
+	}
 	kind = mnl_attr_nest_start(message, IFLA_LINKINFO);
 	mnl_attr_put_strz(message, IFLA_INFO_KIND, device->kind);
 	if (master &&
