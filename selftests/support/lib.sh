@@ -653,8 +653,8 @@ talks() {
 guest_over() { ! kill -0 "$LAST" || grep -q '^guest: exit' "$TMP/console" || not nap 1; }
 # A guest whose tests fail says which.
 guest_ended() {
-    grep -q '^guest: exit 0$' "$TMP/console" ||
-        { ((FAILED)) && grep -q '^guest: exit 1$' "$TMP/console"; } ||
+    grep -q '^guest: exit 0\s*$' "$TMP/console" ||
+        { ((FAILED)) && grep -q '^guest: exit 1\s*$' "$TMP/console"; } ||
         because "it does not: $(tail -n 3 "$TMP/console" | tr '\n' ' ')"
 }
 run_guest() {
