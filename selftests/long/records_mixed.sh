@@ -110,7 +110,8 @@ must "both guests move to the new host with that tag" returns
 
 is_gone() { ctl_on "$1" -j vport list | jq -e 'all(.name != "vm1")' >/dev/null; }
 restores() {
-    upgrades b && closed "$WIRE" "${VM_IP[3]}" 7000 && ip -n "${VM[1]}" link del eth0 && rm "$(file_of 1 a)" &&
+    upgrades b && closed "$WIRE" "${VM_IP[3]}" 7000 &&
+        ip -n "${VM[1]}" link del eth0 && rm "$(file_of 1 a)" &&
         until_true 60 is_gone b && defines 1 b && starts 1 b &&
         until_true 60 lists b 1 '.held | not' && serves 1 7001
 }
