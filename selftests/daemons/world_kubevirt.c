@@ -297,7 +297,7 @@ static void open_flows(void)
 	struct frame arp = frame_ethernet(&guest, &wire, 0x0806);
 
 	enter(&source);
-	frame_arp(&arp, 2, guest.mac, guest.ip4, wire.mac, wire.ip4);
+	frame_arp(&arp, 1, guest.mac, guest.ip4, wire.mac, wire.ip4);
 	PATIENTLY ()
 		if (device_passes(source.ifindex, false, &arp))
 			break;
@@ -743,13 +743,13 @@ static void check_successor(void)
 	CHECK_TEXT(warning_of(1), "");
 }
 
-static bool answers_arp(const struct pod *pod)
+static bool sends_arp(const struct pod *pod)
 {
 	const struct side guest = host_side(GUEST), wire = host_side(WIRE);
 	struct frame arp = frame_ethernet(&guest, &wire, 0x0806);
 
 	on(pod->node);
-	frame_arp(&arp, 2, guest.mac, guest.ip4, wire.mac, wire.ip4);
+	frame_arp(&arp, 1, guest.mac, guest.ip4, wire.mac, wire.ip4);
 	return device_passes(pod->ifindex, false, &arp);
 }
 
@@ -779,7 +779,7 @@ static void fail_over(const char *name, int ip)
 	check_successor();
 	CHECK(dfwctl("vport list") >= 0 && !strstr(printed, former.name));
 
-	CHECK(answers_arp(&former));
+	CHECK(sends_arp(&former));
 	world_parts = NULL;
 	for (int i = 0; i < 10; i++) {
 		pass_time(.ms = 4000);
@@ -787,7 +787,7 @@ static void fail_over(const char *name, int ip)
 	}
 	nodes[0].is_paused = false;
 	settle();
-	CHECK(!answers_arp(&former));
+	CHECK(!sends_arp(&former));
 	CHECK(strstr(warning_of(0), "has ended"));
 	check_successor();
 	end_pod(&former);
@@ -838,7 +838,7 @@ static void test_deaths(void)
 		source = start_pod(1, GUEST, GUEST);
 		vm.vport = text("x:%s:n", source.name);
 		put_vm("h1", "");
-		CHECK(!answers_arp(&former) && answers_arp(&source));
+		CHECK(!sends_arp(&former) && sends_arp(&source));
 		end_pod(&former);
 		check_owner(&source);
 	}
