@@ -123,7 +123,7 @@ static int set_mode(struct config_reader *reader, char *value)
 
 static int set_profile(struct config_reader *reader, char *value)
 {
-	if (spec_set_profile(reader->pattern->template, value) < 0)
+	if (!value[0] || spec_set_profile(reader->pattern->template, value) < 0)
 		return config_error(reader, value, "\"%s\" is not the name of a profile", value);
 	return 0;
 }
