@@ -96,7 +96,10 @@ converts() {
         runs a -j vport list --local && not grep -q dfw-kept "$TMP/out"
 }
 must "an upgrade makes the tag the operator's in the VM's record" converts
-warns() { says "VM vm1: tag class is own.*says $CLASS" ctl_on a status; }
+warns() {
+    ctl_on a status >"$TMP/out" 2>&1
+    grep -q "VM vm1: tag class is own.*says $CLASS" "$TMP/out" || because "$(cat "$TMP/out")"
+}
 it "status then names the override, which 0.7.0 has kept in silence" warns
 sets() { runs "$1" vport set "vm$2" --tag "+role=$3"; }
 from_old() { sets b 1 db && keeps 1 a 7001 test; }
