@@ -3,7 +3,6 @@
 #include <poll.h>
 
 #include "export/ask.h"
-#include "export/events.h"
 #include "common/system/notify.h"
 #include "common/system/privsep.h"
 
@@ -32,12 +31,13 @@ static int answer_worker(int fd, const char *instance, const struct monitor_requ
 	return privsep_send(fd, status, text, bytes);
 }
 
-int export_ask_serve(int fd, const char *instance, const struct monitor_request *requests)
+int export_ask_serve(int fd, const char *instance, const struct monitor_request *requests,
+		     bool (*is_stuck)(void))
 {
 	int r = 0;
 
 	while (r == 0) {
-		if (!export_events_are_cut_off())
+		if (!is_stuck())
 			notify_alive();
 		if (poll(&(struct pollfd){.fd = fd, .events = POLLIN}, 1, NOTIFY_ALIVE_MS) > 0)
 			r = answer_worker(fd, instance, requests);

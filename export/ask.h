@@ -22,8 +22,10 @@ struct monitor_request {
 };
 
 /* For the monitor: answers until the worker is gone, then returns 0. A request without a name ends
- * the table. */
-int export_ask_serve(int fd, const char *instance, const struct monitor_request *requests);
+ * the table.
+ * While `is_stuck` holds, the watchdog of systemd is not fed. */
+int export_ask_serve(int fd, const char *instance, const struct monitor_request *requests,
+		     bool (*is_stuck)(void));
 
 /* For the worker: asks one request at a time. *text is malloc'd and NUL-terminated. Returns 0,
  * the answer's negative errno, or -EPIPE if the monitor is gone. */

@@ -116,7 +116,7 @@ static int export(const struct exporter *exporter, const char *instance, const c
 		notify_alive_while_busy();
 	else
 		export_events_resume(instance, exporter->name, address);
-	r = export_ask_serve(monitor, instance, exporter->requests);
+	r = export_ask_serve(monitor, instance, exporter->requests, export_events_are_cut_off);
 	if (r < 0)
 		return fail_errno(r, "%s", exporter->name);
 	return fail(-EPIPE, "%s: the process that serves the network has ended", exporter->name);

@@ -12,7 +12,7 @@
 #include "libdfw/pins/event_text.h"
 #include "common/base/clock.h"
 #include "loader/state/events.h"
-#include "loader/state/export_journal.h"
+#include "loader/exports/export_journal.h"
 #include "loader/state/instance.h"
 #include "common/base/json.h"
 #include "loader/state/kept_events.h"

@@ -4,7 +4,7 @@
 #include "libdfw/control/audit_log.h"
 #include "selftests/unit/check.h"
 #include "loader/state/kept_events.h"
-#include "loader/state/reported_flows.h"
+#include "loader/exports/reported_flows.h"
 #include "common/base/util.h"
 
 static size_t nr_lost_entries;

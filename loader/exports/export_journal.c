@@ -9,7 +9,7 @@
 #include "common/base/log.h"
 #include "common/base/util.h"
 #include "libdfw/pins/event_text.h"
-#include "loader/state/export_journal.h"
+#include "loader/exports/export_journal.h"
 
 #define JOURNAL_FORMAT 0x64667801 /* changes with the layout of a record */
 #define SLACK_BYTES    (4 << 20)

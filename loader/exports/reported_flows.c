@@ -3,7 +3,7 @@
 #include <sodium.h>
 
 #include "common/base/util.h"
-#include "loader/state/reported_flows.h"
+#include "loader/exports/reported_flows.h"
 
 #define UNSEEN_ROUNDS 3 /* a round skips young flows, and an event may wait in the ring */
 

@@ -11,7 +11,7 @@
 #include <limits.h>
 
 #include "loader/state/kept_events.h"
-#include "loader/state/reported_flows.h"
+#include "loader/exports/reported_flows.h"
 
 struct export_state {
 	uint64_t sequence; /* the number of the last event */
