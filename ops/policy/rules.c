@@ -487,15 +487,34 @@ static void mark_inherited(const struct dfw_context *context, struct arena *aren
 	}
 }
 
+/* The hosts' answers decide where the defaults are among the sums, and other tenants' VMs affect
+ * those. */
+static void put_defaults_last(struct arena *arena, struct active_rule_list *rules)
+{
+	struct active_rule_list ordered = {};
+
+	list_for_each (rule, rules)
+		if (!rule->is_default)
+			*list_push(arena, &ordered) = *rule;
+	for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++)
+		list_for_each (rule, rules)
+			if (rule->is_default && rule->direction == direction)
+				*list_push(arena, &ordered) = *rule;
+	*rules = ordered;
+}
+
 static int list_active_rules(const struct dfw_context *context, struct arena *arena,
 			     const struct rules_arguments *arguments,
 			     struct active_rule_list *result)
 {
 	const int r = read_active_rules(context, arena, arguments, result);
 
-	if (r == 0 && context->view && arguments->at)
-		mark_inherited(context, arena, arguments, result);
-	return r;
+	if (r < 0 || !context->view || !arguments->at)
+		return r;
+	mark_inherited(context, arena, arguments, result);
+	if (!arguments->vport || arguments->hits)
+		put_defaults_last(arena, result);
+	return 0;
 }
 OPERATION_RUNS(rules, list_active_rules);
 
