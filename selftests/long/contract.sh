@@ -84,13 +84,15 @@ override() {
         holds a 'any(.problems[]; .name == "setting-overridden")' status &&
         hands_back web1 && on_nics has_its_tag web1 0 1
 }
+# On some platforms only a running guest has vports, and so takes a command.
 restore() {
-    overrides web2 && vm_delete web2 && until_true 60 holds a 'all(.name != "web2")' vm list &&
+    boots web2 && until_true 30 runs a vm show web2 && overrides web2 && vm_stop web2 &&
+        vm_delete web2 && until_true 60 holds a 'all(.name != "web2")' vm list &&
         vm_restore web2 && boots web2 && on_nics lacks_its_tag web2 0 1 && vm_stop web2
 }
 restored_clone() {
     vm_clone web2 web3 && boots web3 && on_nics has_its_tag web3 0 1 && vm_stop web3 &&
-        hands_back web2
+        boots web2 && on_nics lacks_its_tag web2 0 && hands_back web2 && vm_stop web2
 }
 migration() {
     undisturbed migrates web1 b && on_nics has_its_tag web1 0 1 &&
