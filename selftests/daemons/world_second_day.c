@@ -591,7 +591,10 @@ static void connect_to_neighbour(const struct role *role, bool is_client)
 
 		if (is_shared(other) || other->app == role->app || !streq(other->env, role->env))
 			continue;
-		add_call(is_client ? role : other, is_client ? other : role);
+		if (is_client)
+			add_call(role, other);
+		else
+			add_call(other, role);
 		return;
 	}
 }

@@ -215,9 +215,12 @@ static struct operand random_operand(int groups, bool in_group, bool vports_only
 
 static struct operands random_operands(int groups, bool in_group, bool vports_only)
 {
-	struct operands operands = {
-		.nr = 1 + (chance(in_group ? 90 : 40) ? (int)below(3 + in_group) : 0)};
+	struct operands operands = {.nr = 1};
 
+	if (in_group && chance(90))
+		operands.nr += (int)below(4);
+	else if (!in_group && chance(40))
+		operands.nr += (int)below(3);
 	for (int i = 0; i < operands.nr; i++)
 		operands.list[i] = random_operand(groups, in_group, vports_only);
 	/* A group has at least one member. */
