@@ -35,6 +35,29 @@ static inline size_t character_length(const unsigned char *text, size_t bytes)
 	return length;
 }
 
+/* Whether the eight bytes at `text` are ASCII. */
+static inline bool is_ascii_word(const char *text)
+{
+	uint64_t word;
+
+	memcpy(&word, text, sizeof(word));
+	return !(word & 0x8080808080808080);
+}
+
+/* Whether the bytes are UTF-8. This is several times as quick as jansson's check. */
+static inline bool utf8_valid(const char *text, size_t bytes)
+{
+	for (size_t at = 0, length; at < bytes; at += length) {
+		if (bytes - at >= sizeof(uint64_t) && is_ascii_word(text + at))
+			length = sizeof(uint64_t);
+		else
+			length = character_length((const unsigned char *)text + at, bytes - at);
+		if (!length)
+			return false;
+	}
+	return true;
+}
+
 /* Returns the bytes of the control character at `text`, or 0. U+0080 to U+009F take two. */
 static inline size_t control_length(const void *text)
 {

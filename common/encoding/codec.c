@@ -5,10 +5,8 @@
 #include "common/encoding/codec.h"
 #include "common/base/util.h"
 
-/* Numbers are in LEB128: seven bits in each byte, the lowest first. */
-#define DIGIT_BITS  7
-#define MORE_DIGITS 0x80
-#define MAX_DIGITS  10
+#define DIGIT_BITS 7
+#define MAX_DIGITS 10
 
 void encoded_free(struct encoded *message)
 {
@@ -57,8 +55,8 @@ void codec_bytes(struct codec *codec, const void *data, size_t bytes)
 static void encode_number(struct encoded *message, uint64_t value)
 {
 	reserve(message, MAX_DIGITS);
-	for (; value >= MORE_DIGITS; value >>= DIGIT_BITS)
-		message->data[message->bytes++] = (uint8_t)(value | MORE_DIGITS);
+	for (; value >= CODEC_MORE_DIGITS; value >>= DIGIT_BITS)
+		message->data[message->bytes++] = (uint8_t)(value | CODEC_MORE_DIGITS);
 	message->data[message->bytes++] = (uint8_t)value;
 }
 
@@ -69,14 +67,14 @@ static uint64_t decode_number(struct codec *codec)
 	for (int i = 0; i < MAX_DIGITS && bytes_left(codec); i++) {
 		const uint8_t digit = codec->message.data[codec->position++];
 
-		value |= (uint64_t)(digit & ~MORE_DIGITS) << i * DIGIT_BITS;
-		if (digit < MORE_DIGITS)
+		value |= (uint64_t)(digit & ~CODEC_MORE_DIGITS) << i * DIGIT_BITS;
+		if (digit < CODEC_MORE_DIGITS)
 			return value;
 	}
 	codec_reject(codec);
 }
 
-uint64_t codec_value(struct codec *codec, uint64_t value, uint64_t max)
+uint64_t codec_long_value(struct codec *codec, uint64_t value, uint64_t max)
 {
 	if (codec->decoding)
 		value = decode_number(codec);

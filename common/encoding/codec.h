@@ -64,8 +64,33 @@ _Noreturn void codec_reject(struct codec *codec);
 			(lvalue) = (value); \
 	} while (0)
 
-/* Encodes and returns `value`, or returns a decoded number from 0 to `max`. */
-uint64_t codec_value(struct codec *codec, uint64_t value, uint64_t max);
+/* Numbers are in LEB128: seven bits in each byte, the lowest first. This bit means "continued". */
+#define CODEC_MORE_DIGITS 0x80
+
+/* The general case of codec_value(). */
+uint64_t codec_long_value(struct codec *codec, uint64_t value, uint64_t max);
+
+/* Encodes and returns `value`, or returns a decoded number from 0 to `max`. A large policy has
+ * millions of numbers, and nearly all take one byte. */
+static inline uint64_t codec_value(struct codec *codec, uint64_t value, uint64_t max)
+{
+	struct encoded *message = &codec->message;
+
+	if (!codec->decoding && value < CODEC_MORE_DIGITS && message->bytes < message->capacity) {
+		message->data[message->bytes++] = (uint8_t)value;
+		return value;
+	}
+	if (codec->decoding && codec->position < message->bytes) {
+		const uint8_t digit = message->data[codec->position];
+
+		if (digit < CODEC_MORE_DIGITS && digit <= max) {
+			codec->position++;
+			return digit;
+		}
+	}
+	return codec_long_value(codec, value, max);
+}
+
 /* Like codec_value(), for a variable of an integer or enum type. */
 #define codec_number(codec, lvalue, max)                                              \
 	do {                                                                          \

@@ -144,14 +144,12 @@ static json_t *encode_repaired(const char *text)
 static json_t *encode_string(const void *value)
 {
 	const char *text = *(const char *const *)value;
-	json_t *json;
 
 	if (!text)
 		return json_string("");
-	json = json_string(text);
-	if (!json)
+	if (!utf8_valid(text, strlen(text)))
 		return encode_repaired(text);
-	return json;
+	return json_string_nocheck(text);
 }
 
 static const char *decode_string(const json_t *json, struct arena *arena, void *value)

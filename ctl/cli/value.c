@@ -295,9 +295,7 @@ const char *check_end(const char *value)
 
 const char *check_utf8(const char *value)
 {
-	_cleanup_json_ json_t *text = json_string(value);
-
-	if (text)
+	if (utf8_valid(value, strlen(value)))
 		return NULL;
 	return "is not UTF-8 text";
 }

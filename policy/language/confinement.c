@@ -82,10 +82,15 @@ static void confine_list(struct operand_list *list, const struct tier *tier)
 
 void confine_selectors(struct policy *policy)
 {
+	bool has_delegated = false;
+
 	list_for_each (tier, &policy->tiers) {
+		has_delegated |= tier_is_delegated(*tier);
 		(*tier)->nr_groups = policy->groups.nr;
 		hash_table_add_name(&policy->arena, &policy->tiers_by_name, (*tier)->name, *tier);
 	}
+	if (!has_delegated)
+		return;
 	find_owners(policy);
 	list_for_each (group, &policy->groups) {
 		confine_list(&(*group)->members, (*group)->owner);

@@ -32,24 +32,10 @@ struct model_codec {
 
 /* ---- Texts and places ------------------------------------------------------------------------ */
 
-static bool is_utf8(const char *text)
-{
-	size_t length;
-
-	while (*text >= ' ' && *text <= '~')
-		text++;
-	for (size_t left = strlen(text); left; left -= length, text += length) {
-		length = character_length((const unsigned char *)text, left);
-		if (!length)
-			return false;
-	}
-	return true;
-}
-
 static void code_text(struct codec *codec, const char **text)
 {
 	codec_string(codec, text);
-	codec_require(codec, is_utf8(*text));
+	codec_require(codec, utf8_valid(*text, strlen(*text)));
 }
 
 static void code_optional_text(struct codec *codec, const char **text)
