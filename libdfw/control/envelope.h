@@ -4,7 +4,7 @@
 
 /*
  * The envelope of every request and reply: on both control sockets, on the link between the two
- * daemons, and between hosts. Each message is one JSON object.
+ * daemons, and between hosts. Each message is one JSON object; see also attachments.h.
  *
  *   request  {"command": "vport-add", "arguments": {...}, "by": "USER@HOST"}
  *   reply    {"status": 0, "result": {...}}
@@ -38,6 +38,8 @@ RECORD_DECLARE(rpc_request, RPC_REQUEST_FIELDS);
 	  "the failure comes from the server, not from the operation")                             \
 	F(u64, id, OPERATOR, "on the link: the id of the request")
 RECORD_DECLARE(rpc_reply, RPC_REPLY_FIELDS);
+
+#define RPC_NOT_JSON "the message is not a JSON object"
 
 /* Returns a request as JSON, a new reference. */
 json_t *rpc_request_encode(const struct rpc_request *request);

@@ -20,6 +20,7 @@
 #include "libdfw/control/envelope.h"
 #include "libdfw/control/follower_socket.h"
 #include "common/base/util.h"
+#include "libdfw/control/attachments.h"
 
 #define POLL_MS	       10  /* interval between attempts to connect */
 #define RECONNECT_MS   500 /* longest reconnect interval while the daemon is down */
@@ -357,32 +358,42 @@ static int receive_reply(const struct connection *to, json_t **reply)
 	return -EBADMSG;
 }
 
-/* Sends the request as one message. */
-static int send_request(const struct connection *to, const json_t *request)
+/* Sends the text as one message, and receives the reply. */
+static int exchange_text(const struct connection *to, const char *text, size_t bytes,
+			 json_t **reply)
 {
-	size_t bytes;
-	_cleanup_free_ char *text = json_compact(request, &bytes);
 	_cleanup_free_ struct message_head *head = NULL;
+	int r;
 
 	if (bytes + sizeof(head->request) > CONTROL_MAX_BYTES)
 		return -EMSGSIZE;
-	head = text ? malloc(sizeof(*head) + bytes) : NULL;
+	head = malloc(sizeof(*head) + bytes);
 	if (!head)
 		return -ENOMEM;
 	head->kind = MESSAGE_IN_BAND;
 	head->bytes = htobe64(bytes + sizeof(head->request));
 	head->request = htobe32(FIRST_REQUEST);
 	memcpy(head + 1, text, bytes);
-	return transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
+	r = transfer(to, POLLOUT, head, sizeof(*head) + bytes, CLIENT_REPLY_MS);
+	if (r < 0)
+		return r;
+	return receive_reply(to, reply);
 }
 
 static int exchange(const struct connection *to, const json_t *request, json_t **reply)
 {
-	const int r = send_request(to, request);
+	size_t bytes;
+	_cleanup_free_ char *text = attachments_dump(request, &bytes);
+	_cleanup_free_ char *plain = NULL;
+	const int r = exchange_text(to, text, bytes, reply);
 
-	if (r < 0)
+	if (r < 0 || strlen(text) == bytes ||
+	    !streq(json_string_value(json_object_get(*reply, "error")), RPC_NOT_JSON))
 		return r;
-	return receive_reply(to, reply);
+	/* A daemon of release 0.7 reads no attachments. */
+	json_decref(TAKE_PTR(*reply));
+	plain = must_have(json_compact(request, &bytes));
+	return exchange_text(to, plain, bytes, reply);
 }
 
 /* Returns when the daemon wrote its lock file, in nanoseconds, or 0. Unlike the pid, this tells two

@@ -11,8 +11,11 @@
 #include "common/base/json.h"
 #include "libdfw/control/sync_link.h"
 #include "common/base/util.h"
+#include "libdfw/control/attachments.h"
 
 #define IN_MEMFD "+"
+
+_Static_assert(ATTACHMENT_MIN_BYTES > SYNC_LINK_BYTES, "attachments travel in a memfd");
 
 /* A packet that waits to be sent; owns its descriptors. */
 struct queued_packet {
@@ -90,6 +93,7 @@ void sync_link_close(struct sync_link *link)
 	while (link->first)
 		dequeue_packet(link);
 	cleanup_close(&link->fd);
+	link->attaches = false;
 }
 
 /* ---- Sending --------------------------------------------------------------------------------- */
@@ -160,14 +164,15 @@ static int send_or_queue(struct sync_link *link, const char *text, const int *fd
 	return queue_packet(link, text, fds, nr_fds);
 }
 
-static int send_in_memfd(struct sync_link *link, const char *text, const int *fds, size_t nr_fds)
+static int send_in_memfd(struct sync_link *link, const char *text, size_t bytes, const int *fds,
+			 size_t nr_fds)
 {
 	_cleanup_close_ int memfd = memfd_create("dfw", MFD_CLOEXEC | MFD_ALLOW_SEALING);
 	int all[SYNC_LINK_FDS];
 
 	if (memfd < 0)
 		return -errno;
-	if (write_all(memfd, text, strlen(text)) < 0)
+	if (write_all(memfd, text, bytes) < 0)
 		return -ENOMEM;
 	/* The seals let the reader rely on the length. */
 	if (fcntl(memfd, F_ADD_SEALS, F_SEAL_SHRINK | F_SEAL_GROW | F_SEAL_WRITE | F_SEAL_SEAL) < 0)
@@ -186,13 +191,13 @@ int sync_link_send(struct sync_link *link, json_t *json, const int *fds, size_t 
 
 	if (link->fd < 0)
 		return -ENOTCONN;
-	text = json_compact(owned, &bytes);
+	text = link->attaches ? attachments_dump(owned, &bytes) : json_compact(owned, &bytes);
 	if (!text)
 		return -ENOMEM;
 	if (bytes > SYNC_LINK_TEXT_MAX)
 		return -EMSGSIZE;
 	if (bytes > SYNC_LINK_BYTES)
-		return send_in_memfd(link, text, fds, nr_fds);
+		return send_in_memfd(link, text, bytes, fds, nr_fds);
 	return send_or_queue(link, text, fds, nr_fds);
 }
 
@@ -239,7 +244,7 @@ static json_t *read_memfd(int fd)
 	bytes = mmap(NULL, (size_t)stat.st_size, PROT_READ, MAP_PRIVATE, fd, 0);
 	if (bytes == MAP_FAILED)
 		return NULL;
-	json = json_loadb(bytes, (size_t)stat.st_size, JSON_ALLOW_NUL, NULL);
+	json = attachments_load(bytes, (size_t)stat.st_size);
 	munmap(bytes, (size_t)stat.st_size);
 	return json;
 }

@@ -36,7 +36,8 @@ struct link_packet {
 
 /* One end of the link between dfwd and dfwsyncd. */
 struct sync_link {
-	int fd; /* -1: not connected */
+	int fd;	       /* -1: not connected */
+	bool attaches; /* long strings are sent as attachments, since the peer reads these */
 	struct queued_packet *first, *last;
 	size_t nr_waiting, nr_waiting_fds;
 };

@@ -7,6 +7,7 @@
 
 #include "libdfw/control/control.h"
 #include "ops/rpc/server.h"
+#include "libdfw/control/attachments.h"
 
 /* A client that waits for a reply. The raw socket exposes nanomsg's routing header, with which the
  * reply can be sent at any later time. */
@@ -101,7 +102,7 @@ bool rpc_socket_serve(struct rpc_socket *socket)
 			log_warning("cannot receive a request: %s", nn_strerror(errno));
 		return false;
 	}
-	json = rpc_parse(&arena, text, (size_t)bytes);
+	json = arena_take_json(&arena, attachments_load(text, (size_t)bytes));
 	nn_freemsg(text);
 	serve_message(socket, header, json, &arena);
 	return true;

@@ -6,6 +6,7 @@
  */
 #include "libdfw/control/audit_log.h"
 #include "selftests/support/native_bpf/query_peers.h"
+#include "libdfw/control/attachments.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size);
 
@@ -79,7 +80,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	static struct syncd d;
 	_cleanup_arena_ struct arena arena = {};
-	const json_t *json = rpc_parse(&arena, data, size);
+	const json_t *json = arena_take_json(&arena, attachments_load((const char *)data, size));
 	struct rpc_request request;
 	struct rpc_reply reply;
 

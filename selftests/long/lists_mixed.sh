@@ -49,6 +49,20 @@ END
 }
 must "a host of each release has a VM" begin
 
+# long_policy NUMBER: the same rules, with a comment that makes the text an attachment.
+long_policy() {
+    printf '# %0100000d\n' "$1"
+    printf '%s\n' 'group partners { }' 'default out allow' \
+        'partners: allow in from partners service tcp 7000'
+}
+new_dfwctl() {
+    long_policy 1 >"$TMP/long.dfw"
+    on a "$BUILD/dfwctl" -i "${HOST_INSTANCE[a]}" policy apply --wait=60 "$TMP/long.dfw" >/dev/null
+}
+it "a new dfwctl gives a long policy to the old daemons" new_dfwctl
+from_new_host() { long_policy 2 >"$TMP/long.dfw" && runs b policy apply --wait=60 "$TMP/long.dfw"; }
+it "so does the new host" from_new_host
+
 from_old() { both_closed && list 1 "$WIRE_PREFIX" && replaces a && both_open && shows_list b; }
 it "both enforce the old host's list" from_old
 from_new() { list 2 && replaces b && both_closed && shows_list a && not has_packed_entry; }

@@ -7,6 +7,8 @@
 #include "selftests/unit/check.h"
 #include "common/base/json.h"
 #include "libdfw/control/sync_link.h"
+#include "libdfw/control/attachments.h"
+#include "common/base/util.h"
 
 static struct sync_link ends[2];
 
@@ -25,6 +27,79 @@ static int receive_number(void)
 		r = (int)json_number(packet.json, "n");
 	link_packet_clear(&packet);
 	return r;
+}
+
+/* Returns a short or long string, which may have a NUL, or be the placeholder of an attachment. */
+static json_t *random_string(void)
+{
+	static char text[ATTACHMENT_MIN_BYTES + 8];
+	const size_t bytes =
+		random() % 2 ? (size_t)random() % 4 : sizeof(text) - (size_t)random() % 16;
+
+	for (size_t i = 0; i < bytes; i++)
+		text[i] = "ab\"\\\n"[random() % 5];
+	if (bytes > 2)
+		memcpy(text + bytes - 2, "\xc3\xa4", 2);
+	if (bytes && random() % 20 == 0)
+		text[0] = '\0';
+	return json_stringn(text, bytes);
+}
+
+static json_t *random_value(int depth)
+{
+	json_t *value = random() % 2 ? json_array() : json_object();
+
+	for (long i = random() % 4; i > 0; i--) {
+		json_t *item = depth && random() % 2 ? random_value(depth - 1) : random_string();
+
+		if (json_is_array(value))
+			json_array_append_new(value, item);
+		else
+			json_object_set_new(value, (char[]){(char)('a' + random() % 26), 0}, item);
+	}
+	return value;
+}
+
+#define LOADS(message) loads(message, sizeof(message) - 1)
+
+static bool loads(const char *message, size_t bytes)
+{
+	_cleanup_json_ json_t *json = attachments_load(message, bytes);
+
+	return json != NULL;
+}
+
+static void test_attachments(void)
+{
+	TEST("random messages arrive as they were sent, with or without attachments")
+	{
+		int nr_attached = 0;
+
+		for (int i = 0; i < 200; i++) {
+			_cleanup_json_ json_t *sent = json_pack("{s:o}", "n", random_value(2));
+			_cleanup_json_ json_t *original = json_deep_copy(sent);
+			struct link_packet packet;
+			size_t bytes;
+			char *text = attachments_dump(sent, &bytes);
+
+			nr_attached += strlen(text) < bytes;
+			free(text);
+			ends[0].attaches = i % 4 != 0;
+			CHECK(sync_link_send(&ends[0], json_incref(sent), NULL, 0) == 0);
+			CHECK(sync_link_receive(&ends[1], &packet) == 0);
+			CHECK(json_equal(packet.json, original) && json_equal(sent, original));
+			link_packet_clear(&packet);
+		}
+		CHECK(nr_attached > 50 && nr_attached < 200);
+	}
+	TEST("a missing or surplus attachment is refused, and so is one that is not UTF-8")
+	{
+		CHECK(LOADS("[\"\\u0000\",\"\\u0000\"]\0one\0two"));
+		CHECK(!LOADS("[\"\\u0000\",\"\\u0000\"]\0one"));
+		CHECK(!LOADS("[\"\\u0000\"]\0one\0two"));
+		CHECK(!LOADS("[\"\\u0000\"]\0eight bytes and \xc3"));
+		CHECK(!LOADS("[\"\\u0000\"\0one"));
+	}
 }
 
 int main(void)
@@ -58,6 +133,7 @@ int main(void)
 		CHECK(json_equal(json_object_get(packet.json, "n"), text));
 		link_packet_clear(&packet);
 	}
+	test_attachments();
 	TEST("a packet that is no object is refused")
 	{
 		CHECK(write(fds[0], "[1]", 3) == 3 && receive_number() == -EBADMSG);
