@@ -535,6 +535,7 @@ static int keep_object(struct syncd *d, const struct policy_generation *generati
 				      OBJECT_MAX >> 20));
 	}
 	*name = object_digest(text, nr);
+	revisions_remember(d, name, generation);
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
 }
 

@@ -13,22 +13,52 @@
 #define FETCH_MS    250
 #define FETCH_TRIES 40
 
+void revisions_remember(struct syncd *d, const struct digest *object,
+			const struct policy_generation *content)
+{
+	struct decoded_object *decoded = d->revisions.decoded;
+
+	arena_free(&decoded[1].arena);
+	decoded[1] = decoded[0];
+	decoded[0] = (struct decoded_object){.name = *object};
+	record_copy(policy_generation, &decoded[0].arena, &decoded[0].content, content);
+}
+
+/* Returns NULL if this host lacks the object, or if it is damaged. */
+static struct policy_generation *read_object(struct syncd *d, struct arena *arena,
+					     const struct digest *object)
+{
+	_cleanup_json_ json_t *json = NULL;
+	struct policy_generation *content;
+	uint32_t nr;
+	const uint8_t *bytes = disk_object_get(&d->disk, object, &nr);
+
+	if (!bytes)
+		return NULL;
+	for (size_t i = 0; i < ARRAY_SIZE(d->revisions.decoded); i++) {
+		if (!digest_equal(object, &d->revisions.decoded[i].name))
+			continue;
+		content = arena_new(arena, struct policy_generation, 1);
+		record_copy(policy_generation, arena, content, &d->revisions.decoded[i].content);
+		return content;
+	}
+	json = json_loadb((const char *)bytes, nr, 0, NULL);
+	if (record_decode(optional_policy_generation, json, arena, &content) < 0 || !content)
+		return NULL;
+	revisions_remember(d, object, content);
+	return content;
+}
+
 struct policy_generation *stored_generation(struct syncd *d, struct arena *arena,
 					    const struct generation *generation)
 {
-	_cleanup_json_ json_t *json = NULL;
 	struct policy_generation *stored;
 	char object[DIGEST_TEXT_LEN];
-	const uint8_t *bytes;
-	uint32_t nr;
 
 	if (!generation->number)
 		return NULL;
-	bytes = disk_object_get(&d->disk, &generation->object, &nr);
-	if (!bytes)
-		return NULL;
-	json = json_loadb((const char *)bytes, nr, 0, NULL);
-	if (record_decode(optional_policy_generation, json, arena, &stored) < 0 || !stored)
+	stored = read_object(d, arena, &generation->object);
+	if (!stored)
 		return NULL;
 	if (generation_check_format(stored) < 0) {
 		failure_forget();
@@ -491,5 +521,7 @@ void revisions_stop(struct syncd *d)
 {
 	dict_clear(&d->revisions.tries);
 	forget_disputes(&d->revisions);
+	for (size_t i = 0; i < ARRAY_SIZE(d->revisions.decoded); i++)
+		arena_free(&d->revisions.decoded[i].arena);
 	d->revisions = (struct revisions){};
 }

@@ -744,7 +744,8 @@ static void turn_served(struct syncd *d)
 
 struct gathering {
 	struct syncd *d;
-	json_t *request; /* from serialise() */
+	json_t *request;
+	json_t *text; /* from serialise(); NULL until a host is asked */
 	json_t *answers;
 	int64_t timeout_ms;
 	int64_t host; /* the host to ask; 0: all; QUERY_OTHERS: all but this one */
@@ -758,6 +759,7 @@ static void gathering_end(struct gathering *gathering)
 {
 	gathering->gathered(gathering->data, gathering->answers);
 	json_decref(gathering->request);
+	json_decref(gathering->text);
 	free(gathering);
 }
 
@@ -796,9 +798,12 @@ static void on_gathered(void *data, const struct query *query, json_t *answer)
 
 static void gather_from(struct gathering *gathering, uint32_t host)
 {
-	int r = ask_host(gathering->d, host, gathering->request, gathering->timeout_ms,
-			 &gathering->bytes_left, on_gathered, gathering);
+	int r;
 
+	if (!gathering->text)
+		gathering->text = serialise(TAKE_PTR(gathering->request));
+	r = ask_host(gathering->d, host, gathering->text, gathering->timeout_ms,
+		     &gathering->bytes_left, on_gathered, gathering);
 	if (r == 0)
 		gathering->waiting++;
 	else
@@ -825,7 +830,7 @@ void query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeou
 	struct gathering *gathering = must_have(malloc(sizeof(*gathering)));
 
 	*gathering = (struct gathering){.d = d,
-					.request = serialise(request),
+					.request = request,
 					.answers = json_array(),
 					.timeout_ms = timeout_ms,
 					.host = host,
