@@ -400,7 +400,7 @@ const void *db_blob(struct db_query *query, int column, size_t *bytes)
 	return data;
 }
 
-static int refuse_row(struct db_query *query, const char *reason)
+int db_refuse_row(struct db_query *query, const char *reason)
 {
 	if (query->error == 0)
 		query->error = report(query->db, -EBADMSG, reason);
@@ -413,7 +413,7 @@ int db_copy_blob(struct db_query *query, int column, void *to, size_t bytes)
 	const void *data = db_blob(query, column, &stored);
 
 	if (stored != bytes)
-		return refuse_row(query, "a value has the wrong size");
+		return db_refuse_row(query, "a value has the wrong size");
 	memcpy(to, data, bytes);
 	return 0;
 }
@@ -426,11 +426,11 @@ int db_record_value(struct db_query *query, int column, const struct value_type 
 
 	if (!json) {
 		value_clear(type, value);
-		return refuse_row(query, "a record is not JSON");
+		return db_refuse_row(query, "a record is not JSON");
 	}
 	r = value_decode(type, json, NULL, arena, value);
 	if (r < 0)
-		return refuse_row(query, failure_text(r));
+		return db_refuse_row(query, failure_text(r));
 	return 0;
 }
 
@@ -697,7 +697,7 @@ int db_check(struct db *db, const char *table)
 	snprintf(sql, sizeof(sql), "PRAGMA integrity_check(%s)", string_or(table, "1"));
 	query = db_query(db, sql);
 	if (db_next(&query) && !streq(db_text(&query, 0), "ok"))
-		return refuse_row(&query, "it fails SQLite's integrity check");
+		return db_refuse_row(&query, "it fails SQLite's integrity check");
 	return query.error;
 }
 

@@ -173,6 +173,9 @@ void db_query_end(struct db_query *query);
 int64_t db_int(struct db_query *query, int column);
 const char *db_text(struct db_query *query, int column);
 const void *db_blob(struct db_query *query, int column, size_t *bytes);
+/* Fails the query because its result shows damage, unless it has failed already. Returns its
+ * error. */
+int db_refuse_row(struct db_query *query, const char *reason);
 /* These two return -EBADMSG, and fail the query, if the column has another size or type. */
 int db_copy_blob(struct db_query *query, int column, void *to, size_t bytes);
 #define db_record(query, column, name, arena, value) \

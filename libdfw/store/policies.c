@@ -57,26 +57,51 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 	"CASE WHEN previous_texts THEN" \
 	" json_set(bare, '$.confirm.previous.files', json_array()) ELSE bare END"
 
+/* Reads the files with this id. SQLite takes the texts out of their JSON four times as quickly as
+ * jansson. */
+static int read_texts(struct db *db, int64_t id, struct arena *arena,
+		      struct bundle_file_list *files)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db,
+			 "SELECT part.key, part.atom FROM policy_texts, json_tree(files) AS part"
+			 " WHERE policy_texts.id = ? AND part.type = 'text'",
+			 DB_INT(id));
+	const char *name = NULL;
+
+	while (db_next(&query)) {
+		const char *value = arena_strdup(arena, db_text(&query, 1));
+
+		if (!streq(db_text(&query, 0), name ? "text" : "name"))
+			return db_refuse_row(&query, "a policy's file lacks its name or its text");
+		if (name)
+			*list_push(arena, files) = (struct bundle_file){TAKE_PTR(name), value};
+		else
+			name = value;
+	}
+	if (name || !files->nr)
+		return db_refuse_row(&query, "a policy's file is missing");
+	return query.error;
+}
+
 int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
 		      struct policy_generation *saved)
 {
-	_cleanup_query_ struct db_query query = db_query(
-		db,
-		"SELECT " DESCRIPTION ","
-		" (SELECT files FROM policy_texts WHERE id = texts),"
-		" (SELECT files FROM policy_texts WHERE id = previous_texts) FROM " ONE_REVISION,
-		DB_INT(generation));
+	_cleanup_query_ struct db_query query =
+		db_query(db, "SELECT " DESCRIPTION ", texts, previous_texts FROM " ONE_REVISION,
+			 DB_INT(generation));
+	int r;
 
 	if (!db_next(&query) && query.error == 0)
 		return -ENOENT;
-	if (db_record(&query, 0, policy_generation, arena, saved) < 0)
-		return query.error;
-	db_record(&query, 1, bundle_file_list, arena, &saved->policy.bundle.files);
-	if (saved->confirm)
-		db_record(&query, 2, bundle_file_list, arena,
-			  &saved->confirm->previous.bundle.files);
-	if (query.error < 0)
-		return query.error;
+	r = db_record(&query, 0, policy_generation, arena, saved);
+	if (r == 0)
+		r = read_texts(db, db_int(&query, 1), arena, &saved->policy.bundle.files);
+	if (r == 0 && saved->confirm)
+		r = read_texts(db, db_int(&query, 2), arena,
+			       &saved->confirm->previous.bundle.files);
+	if (r < 0)
+		return r;
 	return generation_check_format(saved);
 }
 
