@@ -9,6 +9,7 @@
 #include "ops/suggest/segmentation_labels.h"
 #include "policy/followed.h"
 #include "policy/language/text_write.h"
+#include "policy/language/model.h"
 
 enum rule_choice { RULE_LEFT_OUT, RULE_ENABLED, RULE_DISMISSED };
 
@@ -424,11 +425,12 @@ static int test_bundle(const struct dfw_context *context, struct arena *arena,
 		       struct policy_bundle bundle, struct assertion_result_list *results)
 {
 	const struct policy_test_arguments arguments = {.policy.bundle = &bundle};
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
 
-	list_for_each (file, &bundle.files)
-		if (strstr(file->text, "assert"))
-			return operation_invoke(policy_test, context, arena, &arguments, results);
-	return 0;
+	if (bundle_parse_texts(&bundle, &policy, &errors) == 0 && !policy->assertions.nr)
+		return 0;
+	return operation_invoke(policy_test, context, arena, &arguments, results);
 }
 
 int suggestion_test_assertions(const struct dfw_context *context, struct arena *arena,
