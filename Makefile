@@ -171,7 +171,7 @@ $(B)/dfw-follow: $(B)/obj/import.a
 %/dfwsyncd %/dfw-follow: private LDLIBS += -Wl,--push-state,--no-as-needed -lcurl -Wl,--pop-state
 
 VERSIONED := $(shell grep -rl --include='*.c' DFW_VERSION common ctl export follow import libdfw \
-	loader ops selftests server sync)
+	loader ops policy selftests server sync)
 $(call obj,$(VERSIONED)): $(CHANGELOG)
 $(call obj,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call obj,$(SOURCES_dfwd)): | $(SKELETONS)

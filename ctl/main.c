@@ -16,6 +16,8 @@
 #include "ctl/commands/vports/vport.h"
 #include "common/base/json.h"
 #include "common/system/sandbox.h"
+#include "libdfw/model/policy/parsed_policy.h"
+#include "libdfw/control/request.h"
 
 /* Fails if the output could not be written, for example to a full disk. */
 static enum exit_status flush_output(enum exit_status status)
@@ -62,6 +64,7 @@ static int run_invocation(void *data)
 {
 	const struct invocation *call = data;
 	enum exit_status status;
+	char path[PATH_MAX];
 
 	for (size_t i = 0; i < call->nr_options; i++) {
 		const char *name = call->options[i].spec->name;
@@ -88,6 +91,7 @@ static int run_invocation(void *data)
 		status = table_begin_csv();
 	if (status != EXIT_DONE)
 		return status;
+	parsed_policy_use(run_path(call->instance, PARSED_POLICY_FILE, path));
 	/* dfwctl normally parses policies in its own process. `status` and `quota` use a sandboxed
 	 * child, because dfw-export runs them unattended, and they parse the untrusted policies of
 	 * all tenants. */

@@ -27,6 +27,7 @@
 #include "common/base/log.h"
 #include "common/system/notify.h"
 #include "common/system/sandbox.h"
+#include "libdfw/model/policy/parsed_policy.h"
 
 struct arguments {
 	const char *instance;
@@ -304,7 +305,7 @@ int main(int argc, char **argv)
 	static struct dfwd d;
 	struct instance *instance = &d.instance;
 	struct arguments arguments = {.instance = DFW_DEFAULT_INSTANCE};
-	char config[PATH_MAX];
+	char config[PATH_MAX], parsed[PATH_MAX];
 	int r;
 
 	sandbox_init(argv);
@@ -341,6 +342,7 @@ int main(int argc, char **argv)
 		return EXIT_SUCCESS;
 	}
 	watchdog_init(argc, argv);
+	parsed_policy_use(run_dir_path(instance, PARSED_POLICY_FILE, parsed));
 	if (r == 0)
 		r = check_privileges();
 	if (r == 0 && arguments.guard) {

@@ -546,6 +546,8 @@ void policies_trim(struct policies *policies)
 	if (!policies->has_freed_policy || policies->prepared.policy)
 		return;
 	policies->has_freed_policy = false;
+	if (policies->realised->policy && policies->realised->listed)
+		encoded_free(&policies->realised->policy->known.output);
 	malloc_trim(0);
 }
 

@@ -23,6 +23,7 @@
 #include "common/base/clock.h"
 #include "common/encoding/record_file.h"
 #include "libdfw/model/policy/service_list.h"
+#include "libdfw/model/policy/parsed_policy.h"
 
 /* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)
@@ -684,7 +685,7 @@ static void end_lag(const struct revision *revision)
 	}
 }
 
-/* Lists the policy's rules and services for readers. */
+/* Gives readers the policy's rules, its services and its parsed form. */
 static void list_policy(const struct revision *revision)
 {
 	struct realised *realised = revision->realised;
@@ -696,6 +697,9 @@ static void list_policy(const struct revision *revision)
 	realised->listed = rule_texts_pin(realised->object, revision->policy, revision->generation);
 	run_dir_path(realised->instance, SERVICE_LIST_FILE, path);
 	if (!revision->policy || record_save(policy_services, path, &services) < 0)
+		unlink(path);
+	run_dir_path(realised->instance, PARSED_POLICY_FILE, path);
+	if (!revision->policy || parsed_policy_save(path, revision->policy) < 0)
 		unlink(path);
 }
 

@@ -22,6 +22,7 @@
 #include "common/base/arena.h"
 #include "common/base/hash_table.h"
 #include "policy/quota.h"
+#include "common/encoding/codec.h"
 
 /* the longest name of a group, service, tier, rule or profile, in bytes */
 #define MODEL_MAX_NAME	  63
@@ -515,10 +516,12 @@ struct compile_options {
 	struct quota_amounts stop_at;
 };
 
-/* What the parser has made of each file of a policy, for parsing the next version of it. */
+/* What the parser has made of a policy's files, so that they need not be parsed again. */
 struct known_files {
 	struct hash_table records; /* struct file_record, by digest */
 	size_t nr_parsed;	   /* the files that this version has had to parse */
+	/* parse_job_digest(), and then the whole policy as codec_policy() encodes it */
+	struct encoded output;
 };
 
 struct policy {

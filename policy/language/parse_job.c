@@ -178,6 +178,37 @@ static void keep_records(const struct parse_job *job, struct policy *policy)
 	}
 }
 
+static void digest_bytes(crypto_generichash_state *hash, const void *data, uint64_t bytes)
+{
+	crypto_generichash_update(hash, (const void *)&bytes, sizeof(bytes));
+	crypto_generichash_update(hash, data, bytes);
+}
+
+void parse_job_digest(const struct parse_job *job, uint8_t digest[PARSE_DIGEST_BYTES])
+{
+	crypto_generichash_state hash;
+
+	crypto_generichash_init(&hash, NULL, 0, PARSE_DIGEST_BYTES);
+	digest_bytes(&hash, DFW_VERSION, strlen(DFW_VERSION));
+	digest_bytes(&hash, job->main, strlen(job->main));
+	list_for_each (file, &job->files) {
+		digest_bytes(&hash, file->name, strlen(file->name));
+		digest_bytes(&hash, file->text, file->bytes);
+	}
+	crypto_generichash_final(&hash, digest, PARSE_DIGEST_BYTES);
+}
+
+/* Keeps the bytes from which the policy has just been decoded; they begin at `start`. */
+static void keep_output(const struct parse_job *job, const struct codec *codec, size_t start)
+{
+	const size_t bytes = PARSE_DIGEST_BYTES + codec->position - start;
+	uint8_t *data = must_have(malloc(bytes));
+
+	parse_job_digest(job, data);
+	memcpy(data + PARSE_DIGEST_BYTES, codec->message.data + start, codec->position - start);
+	job->policy->known.output = (struct encoded){data, bytes, bytes};
+}
+
 /* ---- In a sandbox ---------------------------------------------------------------------------- */
 
 static void code_parse_request(struct codec *codec, void *data)
@@ -228,10 +259,14 @@ void parse_job_code_reply(struct codec *codec, void *data)
 {
 	struct parse_job *job = data;
 	const struct syntax_files *syntax = job->form.syntax;
+	size_t start;
 
 	if (codec_policy_errors(codec, job->errors))
 		return;
+	start = codec->position;
 	codec_policy(codec, &job->policy, &job->form);
+	if (codec->decoding && job->known && !syntax)
+		keep_output(job, codec, start);
 	for (size_t i = 0; job->records && i < job->files.nr; i++)
 		code_new_record(codec, &job->records[i]);
 	if (!syntax)

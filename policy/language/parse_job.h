@@ -31,6 +31,10 @@ struct parse_job {
 	size_t decisive_bytes;
 };
 
+#define PARSE_DIGEST_BYTES 32
+
+/* Computes a digest of the job's texts, and of the release that parses them. */
+void parse_job_digest(const struct parse_job *job, uint8_t digest[PARSE_DIGEST_BYTES]);
 /* Returns as policy_parse() or sandbox_run(). With -ECHILD, job->errors has the reason. */
 int parse_job_run(struct parse_job *job);
 /* The codec_function for the results of a struct parse_job. */

@@ -14,6 +14,7 @@ void policy_free(struct policy *policy)
 {
 	if (!policy)
 		return;
+	encoded_free(&policy->known.output);
 	arena_free(&policy->arena);
 	free(policy);
 }

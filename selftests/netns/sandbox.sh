@@ -17,7 +17,8 @@ decides() {
 }
 begin() {
     configure "compile-timeout = 600" && dfwd_start -c "$TMP/dfwd.conf" && vport_add 1 &&
-        apply <<<"one: allow in" && apply <<<"two: allow in" && decides /two
+        apply <<<"one: allow in" && apply <<<'two: allow in comment "as written"' &&
+        decides /two
 }
 must "a vport and two generations" begin
 
@@ -30,6 +31,14 @@ confined() {
         grep -q 'bpf-map' "/proc/$DFWD_PID/maps" && not grep -q 'bpf-map\|\.db' "/proc/$CHILD/maps"
 }
 it "the compiler has no capability, one descriptor, and none of dfwd's mappings" confined
+
+shows_comment() { ctl -j rules vm1 | grep -q "as $1"; }
+# Changes the rule in the parsed form only, so that the answer shows where it comes from.
+alter_parsed() { LC_ALL=C sed -i 's/as written/as altered/' "/run/dfw/$ID/policy.parsed"; }
+not_parsed_again() { shows_comment written && alter_parsed && shows_comment altered; }
+it "a command that only asks takes the policy that dfwd has parsed" not_parsed_again
+parsed_anew() { rm "/run/dfw/$ID/policy.parsed" && shows_comment written; }
+it "...and parses the text if that file is missing" parsed_anew
 
 # Overlapping ranges make large tables from a short text.
 for ((i = 0; i < 3000; i++)); do

@@ -4,6 +4,7 @@
 #include "common/system/sandbox.h"
 #include "policy/language/parse_job.h"
 #include "common/base/util.h"
+#include "libdfw/model/policy/parsed_policy.h"
 
 #define TIERS "tier a applied-to tag a { old: allow }\ntier b applied-to tag b { }\n"
 
@@ -85,8 +86,61 @@ static void attempt(struct sandbox_task *task, const struct policy *earlier)
 	sandbox_task_leave();
 }
 
+static struct policy *load_saved(void)
+{
+	return parsed_policy_load(&(struct parse_job){names[0], .files = {files, FILES, FILES}});
+}
+
+static bool has_saved_policy(void)
+{
+	_cleanup_policy_ struct policy *policy = load_saved();
+
+	return policy != NULL;
+}
+
+static bool saved_equals_parsed(void)
+{
+	_cleanup_(encoded_free) struct encoded got = {}, wanted = {};
+	_cleanup_policy_ struct policy *policy = load_saved();
+	struct parse_job job = {.policy = policy, .errors = &(struct policy_errors){}};
+
+	policy_free(parse(NULL, &wanted));
+	return policy && codec_encode(parse_job_code_reply, &job, &got) == 0 &&
+	       got.bytes == wanted.bytes && memcmp(got.data, wanted.data, got.bytes) == 0;
+}
+
+static void test_saved_policy(const char *path)
+{
+	parsed_policy_use(path);
+	TEST("the saved form of a policy equals a new parse of its texts")
+	{
+		CHECK(apply() >= 0 && !has_saved_policy());
+		CHECK(parsed_policy_save(path, active) == 0 && saved_equals_parsed());
+	}
+	TEST("it is not taken for other texts, nor for other names of the same texts")
+	{
+		for (size_t i = 0; i < FILES; i++) {
+			const struct policy_source saved = files[i];
+
+			files[i].bytes--;
+			CHECK(!has_saved_policy());
+			files[i] = (struct policy_source){"other", saved.text, saved.bytes};
+			CHECK(!has_saved_policy());
+			files[i] = saved;
+		}
+		CHECK(has_saved_policy());
+	}
+	TEST("a file that is cut short is not used")
+	{
+		for (off_t bytes = (off_t)active->known.output.bytes - 1; bytes >= 0; bytes -= 97)
+			CHECK(truncate(path, bytes) == 0 && !has_saved_policy());
+	}
+}
+
 int main(int argc, char **argv)
 {
+	char path[] = "/tmp/dfw-parsed-XXXXXX";
+
 	(void)argc;
 	sandbox_init(argv);
 	TEST("a new sandbox parses only the file that has changed")
@@ -105,6 +159,9 @@ int main(int argc, char **argv)
 		CHECK(task.nr_outdated == 1);
 		sandbox_task_free(&task);
 	}
+	close(mkstemp(path));
+	test_saved_policy(path);
+	unlink(path);
 	TEST("random changes give the same model and errors as a parse of all files")
 	{
 		int nr_valid = 0;

@@ -6,6 +6,7 @@
 #include "policy/language/parse_job.h"
 #include "common/base/util.h"
 #include "libdfw/model/policy/zones.h"
+#include "libdfw/model/policy/parsed_policy.h"
 
 const char *bundle_text(const struct policy_bundle *bundle, const char *name)
 {
@@ -36,6 +37,10 @@ static int parse_texts(const struct policy_bundle *bundle, const struct known_fi
 	list_for_each (file, &bundle->files)
 		*list_push(&arena, &job.files) =
 			(struct policy_source){file->name, file->text, strlen(file->text)};
+	*errors = (struct policy_errors){};
+	*policy = known ? NULL : parsed_policy_load(&job);
+	if (*policy)
+		return 0;
 	r = parse_job_run(&job);
 	*policy = job.policy;
 	return r;
