@@ -61,6 +61,13 @@ int reporting_finish(struct reporting *work);
 /* Frees what is not in the arena, also after a failure. */
 void reporting_free(struct reporting *work);
 
+/* ---- report_hosts.c -------------------------------------------------------------------------- */
+
+/* Reads the period's traffic, hits and changes, and lists the VMs whose rules may not be in force.
+ * Returns as dfw_run(). */
+int reporting_ask_hosts(struct reporting *work);
+/* Lists the VMs whose settings leave them unfiltered, or without an address. */
+void reporting_judge_settings(struct reporting *work);
 /* Fills work->report->unused_rules. */
 int reporting_find_unused_rules(struct reporting *work);
 
