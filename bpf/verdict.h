@@ -351,6 +351,11 @@ static __always_inline bool event_heard(__u32 type)
 	return heard && *heard & 1U << type;
 }
 
+static __always_inline bool flows_are_exported(void)
+{
+	return event_heard(DFW_EVENT_FLOW_READ);
+}
+
 /* Like event_packet, for a flow that begins, is confirmed or ends. The event costs more than
  * creating the flow, so it is written only if somebody has subscribed to its type. */
 static __always_inline void event_flow(struct packet *p, __u32 type, __u32 reason,
@@ -418,7 +423,7 @@ static __always_inline __u64 excess_over(__u64 count, __u64 other)
 }
 
 /* Reports the counts that another host's copy of a flow is about to bring, so that this host does
- * not export them again. `here` is the locked flow that it is merged into, or NULL. */
+ * not export or log them again. `here` is the locked flow that it is merged into, or NULL. */
 DFW_STEP int event_flow_copied(const struct dfw_vport_config *config,
 			       const struct dfw_flow_key *key, const struct dfw_flow *theirs,
 			       const struct dfw_flow *here)
@@ -428,6 +433,10 @@ DFW_STEP int event_flow_copied(const struct dfw_vport_config *config,
 	/* In an upgrade the flows come from this host. */
 	if (!config || !key || !theirs || config->flags & DFW_VPORT_JOINING ||
 	    dfw_key_is_auxiliary(key) || !event_heard(DFW_EVENT_FLOW_COPIED))
+		return 0;
+	/* The flow log can do without the event, so a large migration must not displace others. */
+	if (!flows_are_exported() &&
+	    bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA) > DFW_EVENTS_BYTES / 2)
 		return 0;
 	event = event_of_flow(config->slot, DFW_EVENT_FLOW_COPIED, key, theirs);
 	if (!event)

@@ -174,7 +174,7 @@ static __always_inline enum dfw_exchange_result exchange_remove(
 		return DFW_EXCHANGE_NONE;
 	}
 	/* It may have counted packets here that are not exported yet. */
-	if (event_heard(DFW_EVENT_FLOW_COPIED))
+	if (flows_are_exported())
 		event_flow_ended(config->slot, &copy->entry.key, flow, false);
 	flow_delete(config, &copy->entry.key, flow);
 	return DFW_EXCHANGE_DONE;

@@ -390,6 +390,8 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 	vport->returned &= vport->spec->released;
 	migrated_back(&editor->vports->migrated, vport->spec);
 	note_followed(vport, NULL);
+	if (arrives)
+		events_vport_arrives(editor->events, vport);
 	if (vport->spec->arriving)
 		vport->arrived_ns = monotonic_ns();
 	if (vport->spec->arriving || vport->spec->epoch != epoch) {

@@ -31,6 +31,7 @@
 #define EARLY_AGGREGATES 32768 /* a batch of this size is written early */
 #define CLOSE_MS	 3000
 #define MAX_UNTRUSTED	 4
+#define COPY_EVENTS	 (HEARS(DFW_EVENT_FLOW_COPIED) | HEARS(DFW_EVENT_FLOW_MERGED))
 
 struct flow_log_query {
 	struct flow_log_request request;
@@ -59,7 +60,9 @@ struct flow_log_job {
 	int64_t fresh[NR_LOSSES]; /* the losses that arose during this job */
 	int64_t batch_began;
 	char trouble[256];
-	struct scan_marks *marks; /* the scan position to save; NULL if a scan is under way */
+	struct scan_marks *marks;  /* the scan position to save, or NULL */
+	char marks_path[PATH_MAX]; /* the file for its logged flows */
+	int marks_error;	   /* why that file is not written, or 0 */
 	struct cluster_copy cluster;
 	struct flow_log_query *queries[MAX_QUERIES];
 	size_t nr_queries;
@@ -134,7 +137,23 @@ static bool job_is_empty(const struct flow_log_job *job)
 
 	for (int i = 0; i < NR_LOSSES; i++)
 		any |= job->losses[i].count != 0;
+	for (uint32_t slot = 0; job->marks && slot < DFW_MAX_VPORTS; slot++)
+		any |= job->marks->slots[slot].flows.nr != 0;
 	return !any;
+}
+
+/* Logged flows that are older than the database would let the next dfwd count bytes again. So they
+ * are removed first: after a crash in between, it reports a gap. */
+static bool write_job(struct flow_log_job *job)
+{
+	if (open_job_database(job) < 0)
+		return false;
+	unlink(job->marks_path);
+	if (flow_db_write(&job->database, job->batch, job->losses, job->marks, job->expires) < 0)
+		return false;
+	if (job->marks)
+		job->marks_error = scan_marks_write_flows(job->marks, job->marks_path);
+	return true;
 }
 
 static void *run_job(void *data)
@@ -146,9 +165,7 @@ static void *run_job(void *data)
 
 	/* On Linux, this lowers the priority of the calling thread only. */
 	setpriority(PRIO_PROCESS, 0, 10);
-	job->wrote =
-		!idle && open_job_database(job) == 0 &&
-		flow_db_write(database, job->batch, job->losses, job->marks, job->expires) == 0;
+	job->wrote = !idle && write_job(job);
 	job->stored = idle || job->wrote;
 	if (job->stored) {
 		memset(job->losses, 0, sizeof(job->losses));
@@ -220,7 +237,9 @@ static void end_job(struct flow_log *log)
 	else if (!job->trouble[0] && log->trouble[0])
 		log_notice("the flow log is kept again");
 	memcpy(log->trouble, job->trouble, sizeof(log->trouble));
-	free(job->marks);
+	if (job->marks_error < 0)
+		log_errno(job->marks_error, "cannot write %s", job->marks_path);
+	scan_marks_free(job->marks);
 	free(job->batch);
 	free(job);
 }
@@ -237,6 +256,7 @@ static void begin_job(struct flow_log *log)
 	if (!job || !next)
 		return;
 	log->job = TAKE_PTR(new);
+	log->job_ns = now;
 	log->write_ns = now + WRITE_NS;
 	job->expires = now >= log->expire_ns;
 	if (job->expires)
@@ -245,10 +265,11 @@ static void begin_job(struct flow_log *log)
 	job->batch = log->scan.batch;
 	next->salt = job->batch->salt;
 	log->scan.batch = TAKE_PTR(next);
-	if (!log->scanning && !instance->detached && log->scan.until_ns)
+	if (!instance->detached && log->scan.done_ns)
 		job->marks = scan_mark(&log->scan);
 	if (job->marks)
 		job->marks->events_lost = log->events_lost;
+	run_dir_path(instance, MARKED_FLOWS_FILE, job->marks_path);
 	state_dir_path(instance, FLOW_DB_FILE, job->database.path);
 	job->database.days = instance->config.history_days;
 	job->database.max_bytes = (int64_t)instance->config.history_size << 20;
@@ -299,7 +320,7 @@ static void stop_scanning(struct flow_log *log)
 	if (log->scan.until_ns || log->scan.marks)
 		scan_close(&log->scan);
 	log->scanning = false;
-	log->scan.until_ns = 0;
+	log->scan.until_ns = log->scan.done_ns = 0;
 	log->scan.since_ns = monotonic_ns();
 }
 
@@ -362,6 +383,8 @@ void flow_log_tick(struct flow_log *log)
 		asked |= log->queries[i] && !log->queries[i]->in_job &&
 			 log->queries[i]->asked_ns >= log->scan.until_ns;
 	if (!log->scanning && (asked || monotonic_ns() >= log->scan_ns)) {
+		/* The events of copies must come before the scan that finds those flows. */
+		events_consume_waiting(log->scan.realised->events);
 		scan_begin(&log->scan);
 		log->scan_ns = monotonic_ns();
 		log->scanning = true;
@@ -464,17 +487,23 @@ void flow_log_send_replies(struct flow_log *log)
 /* ---- The listener ---------------------------------------------------------------------------- */
 
 /* Continues where the previous dfwd has stopped. The datapath's counters tell how many flows were
- * missed meanwhile. After a long pause, or with new counters, the whole time is a gap. */
-static void resume_flow_log(struct flow_log *log, const struct scan_marks *marks, int64_t wall)
+ * missed meanwhile. After a long pause, with new counters, or without the logged flows, the whole
+ * time is a gap. */
+static void resume_flow_log(struct flow_log *log, struct scan_marks *marks, int64_t wall)
 {
 	const uint64_t away_ns = monotonic_ns() - marks->until_ns;
 	const int64_t away = MAX((int64_t)(away_ns / SECOND_NS), 1);
+	char path[PATH_MAX];
+	const int r = scan_marks_read_flows(
+		marks, run_dir_path(instance_of(log), MARKED_FLOWS_FILE, path));
 
-	log->scan.since_ns = marks->until_ns;
+	if (r == 0)
+		log->scan.salt = marks->salt;
+	log->scan.since_ns = log->scan.done_ns = marks->until_ns;
 	log->batch_began = wall - away;
 	if (marks->events_lost < log->events_lost)
 		log->events_lost = marks->events_lost;
-	if (away_ns > AWAY_NS || !log->scan.realised->object->reopened)
+	if (r < 0 || away_ns > AWAY_NS || !log->scan.realised->object->reopened)
 		count_loss(log, LOSS_AWAY, (struct loss){away, wall - away, wall});
 }
 
@@ -491,6 +520,7 @@ static int open_flow_log(void *part)
 	log->scan.batch = calloc(1, sizeof(*log->scan.batch));
 	if (!log->scan.batch)
 		return fail(-ENOMEM, "no memory for the flow log");
+	log->scan.salt = log->scan.batch->salt = hash_mix(now);
 	log->batch_began = log->written = wall;
 	log->events_lost = log->scan.realised->events->losses;
 	if (exists)
@@ -499,29 +529,46 @@ static int open_flow_log(void *part)
 		resume_flow_log(log, log->scan.marks, wall);
 	else if (exists)
 		count_loss(log, LOSS_AWAY, (struct loss){1, 0, wall});
-	log->scan.batch->salt = hash_mix(now);
 	log->scan.slot = DFW_MAX_VPORTS;
 	log->write_ns = now + WRITE_NS;
 	log->expire_ns = now + WRITE_NS;
 	return 0;
 }
 
-static void on_drop(void *part, const struct event_view *view)
+static void on_flow_log_event(void *part, const struct event_view *view)
 {
 	struct flow_log *log = part;
 
-	if (is_enabled(log))
+	if (!is_enabled(log))
+		return;
+	if (HEARS(view->event->type) & COPY_EVENTS)
+		scan_take_copy(&log->scan, view->event);
+	else
 		scan_take_drop(&log->scan, view);
+}
+
+/* After a crash, the next dfwd reads again what was not written. But the flow table no longer
+ * tells the last bytes of a vport that has left, or the first counts of one that has arrived. */
+static void write_soon(struct flow_log *log)
+{
+	log->write_ns = MIN(log->write_ns, MAX(monotonic_ns(), log->job_ns + (uint64_t)SECOND_NS));
+}
+
+static void on_vport_arrives(void *part, const struct vport *vport __attribute__((unused)))
+{
+	write_soon(part);
 }
 
 static void on_vport_leaves(void *part, const struct vport *vport)
 {
 	struct flow_log *log = part;
 
-	if (is_enabled(log))
-		scan_leaving_vport(&log->scan, vport);
-	else
+	if (!is_enabled(log)) {
 		stop_scanning(log);
+		return;
+	}
+	scan_leaving_vport(&log->scan, vport);
+	write_soon(log);
 }
 
 static bool await_job(struct flow_log *log)
@@ -555,9 +602,10 @@ static void close_flow_log(void *part)
 }
 
 const struct listener listener_flow_log = {
-	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
+	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT) | COPY_EVENTS,
 	.open = open_flow_log,
-	.take = on_drop,
+	.take = on_flow_log_event,
+	.vport_arrives = on_vport_arrives,
 	.vport_leaves = on_vport_leaves,
 	.close = close_flow_log,
 };

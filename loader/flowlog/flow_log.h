@@ -21,6 +21,7 @@ struct flow_log {
 	bool scanning;
 	uint64_t scan_ns;  /* when the next scan is due; while `scanning`, when it began */
 	uint64_t write_ns; /* when the next write is due */
+	uint64_t job_ns;   /* when the last job began */
 	uint64_t expire_ns;
 	int64_t credit_ns; /* unused scanning time that later ticks may spend */
 	/* The next three are in seconds since 1970. */
@@ -36,7 +37,8 @@ struct flow_log {
 	char trouble[256]; /* why the last write has failed, or "" */
 };
 
-/* Feeds dropped packets and leaving vports to the flow log. Its data is the struct flow_log. */
+/* Feeds dropped packets, copies of flows and moving vports to the flow log. Its data is
+ * the struct flow_log. */
 extern const struct listener listener_flow_log;
 
 /* Advances the scan, and starts or reaps the helper thread. Call it in each tick of dfwd's loop. */

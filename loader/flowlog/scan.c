@@ -14,7 +14,6 @@
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/resolved.h"
 #include "libdfw/pins/view_pins.h"
-#include "common/base/hash.h"
 #include "loader/kernel/maps.h"
 #include "common/base/log.h"
 #include "loader/flowlog/scan.h"
@@ -22,19 +21,10 @@
 /* The most batches of flows that are read when a vport is removed. Further flows count as
  * missed. */
 #define LAST_PARTS     128
-#define MAX_COUNTED    (1U << 18) /* the most slots for the byte counts of a vport's open flows */
 #define MAX_NAME_PARTS 8192
 
-/* A hash table of each open flow's byte count at one scan, from which the next scan computes
- * deltas. */
-struct byte_counts {
-	struct byte_count {
-		uint64_t id; /* hash of the flow's key and start time; 0: a free slot */
-		uint64_t bytes;
-	} *places;
-	uint32_t capacity; /* the number of slots, a power of two */
-	uint32_t nr;
-};
+/* A vport with so many logged flows remembers no ended ones, to leave room for the open ones. */
+#define CROWDED_FLOWS (LOGGED_FLOWS_MAX / 3)
 
 /* The state of a vport between two scans. */
 struct scanned_vport {
@@ -48,7 +38,8 @@ struct scanned_vport {
 	/* flows that began after the last scan's cutoff, left for the next */
 	int64_t early;
 	int64_t refused; /* flows that were removed for their server name; they count as drops */
-	struct byte_counts counts;
+	struct logged_flows flows;
+	bool has_copies; /* flows have come from another host since the last scan */
 	struct aggregate *nameless;
 };
 
@@ -61,48 +52,93 @@ struct vport_scan {
 	struct flow_walk walk;
 	int64_t due; /* new flows that the scan should find */
 	int64_t counted, early;
-	struct byte_counts counts;
 };
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-/* Returns the slot that holds the id, or the free slot for it. NULL: there is no table. */
-static struct byte_count *find_byte_count(const struct byte_counts *counts, uint64_t id)
+/* Whether a flow that is not logged yet began at this vport since the last scan.
+ *
+ * A flow from another host is logged by the event of its copy. But the datapath leaves out such
+ * events when many come at once, and the copy's creation time may be that of its arrival. It is
+ * then recognised by the flag DFW_LEG_RESYNC, which an adopted flow has too, by the lack of a
+ * verdict, or because the scan has found as many new flows as the datapath has counted. */
+static bool has_begun_here(const struct vport_scan *vport_scan, const struct dfw_flow *flow)
 {
-	uint32_t at = (uint32_t)(id >> 32);
+	const struct scanned_vport *scanned = vport_scan->scanned;
+	const struct vport *vport = scanned->vport;
+	const int64_t created_ns = flow->created_cs * (int64_t)DFW_NS_PER_CS;
+	const bool resyncs = flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC;
 
-	if (!counts->places)
-		return NULL;
-	at &= counts->capacity - 1;
-	while (counts->places[at].id && counts->places[at].id != id)
-		at = (at + 1) & (counts->capacity - 1);
-	return &counts->places[at];
+	if (created_ns < (int64_t)scanned->since_ns ||
+	    created_ns + (int64_t)CLOCK_LAG_NS < (int64_t)vport->made_ns)
+		return false;
+	if (resyncs && flow->start == DFW_START_SEEN)
+		return false;
+	if (created_ns > (int64_t)vport->arrived_ns)
+		return true;
+	return !resyncs && flow->generation && vport_scan->counted < vport_scan->due;
 }
 
-/* Returns the flow's bytes since the last scan, or -1 if this scan has seen it already. */
-static int64_t new_bytes(struct vport_scan *vport_scan, const struct dfw_flow_entry *entry,
-			 bool is_new)
+/* Whether the record is about this flow, and not about an earlier one with its key. */
+static bool is_same_flow(const struct logged_flow *logged, const struct dfw_flow *flow)
 {
-	const struct dfw_flow *flow = &entry->flow;
 	const uint64_t bytes = flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes;
-	const uint64_t id = hash_bytes(vport_scan->scan->batch->salt + flow->created_cs,
-				       &entry->key, sizeof(entry->key)) |
-			    1;
-	struct byte_count *now = find_byte_count(&vport_scan->counts, id);
-	const struct byte_count *before = find_byte_count(&vport_scan->scanned->counts, id);
 
-	if (now && now->id)
-		return -1;
-	if (now && flow->kind != DFW_KIND_ENDED &&
-	    vport_scan->counts.nr < vport_scan->counts.capacity / 2) {
-		*now = (struct byte_count){id, bytes};
-		vport_scan->counts.nr++;
+	if (logged->state == LOGGED_COPIED && bytes >= logged->bytes)
+		return true;
+	return (int32_t)((uint32_t)flow->created_cs - logged->created_cs) <= 0;
+}
+
+static bool is_remembered(const struct scanned_vport *scanned, const struct dfw_flow *flow)
+{
+	return flow->kind != DFW_KIND_ENDED || scanned->flows.nr < CROWDED_FLOWS;
+}
+
+struct flow_news {
+	bool is_new;
+	uint64_t bytes;
+};
+
+/* Finds what the log lacks of a flow, and notes that as logged. Returns false if the flow is left
+ * for the next scan. */
+static bool take_flow_news(struct vport_scan *vport_scan, const struct dfw_flow_entry *entry,
+			   struct flow_news *news)
+{
+	struct scanned_vport *scanned = vport_scan->scanned;
+	const struct dfw_flow *flow = &entry->flow;
+	struct logged_flow now = {.id = logged_flow_id(vport_scan->scan->salt, &entry->key),
+				  .bytes = flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes,
+				  .created_cs = (uint32_t)flow->created_cs,
+				  .state = LOGGED_READ,
+				  .is_seen = is_remembered(scanned, flow)};
+	struct logged_flow *before = logged_flows_find(&scanned->flows, now.id);
+
+	if (before && !is_same_flow(before, flow))
+		before = NULL;
+	if (!before || before->state == LOGGED_UNREAD) {
+		if (flow->created_cs >= dfw_centiseconds(vport_scan->until_ns)) {
+			if (before)
+				before->is_seen = true;
+			return false;
+		}
+		news->is_new = has_begun_here(vport_scan, flow);
 	}
-	if (is_new)
-		return (int64_t)bytes;
-	if (before && before->id && before->bytes < bytes)
-		return (int64_t)(bytes - before->bytes);
-	return 0;
+	if (before) {
+		/* The record is ahead if the event of a merge has overtaken this reading. */
+		now.bytes = MAX(now.bytes, before->bytes);
+		news->bytes = now.bytes - before->bytes;
+		if (before->state == LOGGED_COPIED && !news->bytes)
+			now.state = LOGGED_COPIED;
+	} else if (news->is_new) {
+		news->bytes = now.bytes;
+	} else if (scanned->has_copies && flow->generation &&
+		   flow->last_seen_ns >= MAX(scanned->since_ns, scanned->made_ns)) {
+		/* It has carried bytes here, but the event of its copy was left out. */
+		vport_scan->scan->batch->losses[LOSS_EVENTS]++;
+	}
+	if (before || now.is_seen)
+		logged_flows_put(&scanned->flows, &now);
+	return true;
 }
 
 static int32_t service_port(const struct dfw_flow_key *key, uint8_t direction)
@@ -137,19 +173,7 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	const struct vport *vport = vport_scan->scanned->vport;
 	const uint64_t created_ns = (uint64_t)flow->created_cs * DFW_NS_PER_CS;
 	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
-	/* Flows that arrived with a migrating VM were logged by its previous host, and must not
-	 * count as new. Their creation time may have been reset just before the arrival. So they
-	 * are recognised by the flag DFW_LEG_RESYNC, or because the scan has already found as many
-	 * new flows as the datapath has counted. The first packet of such a flow resets that time
-	 * again. An adopted flow has the flag, too. */
-	const uint64_t here_ns = vport->arrived_ns ?: vport->made_ns;
 	const bool adopted = flow->start != DFW_START_SEEN;
-	const bool restored = flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC && !adopted;
-	const bool brought = vport->arrived_ns && created_ns <= vport->arrived_ns &&
-			     (flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC ||
-			      vport_scan->counted >= vport_scan->due);
-	const bool is_new = (int64_t)created_ns >= since_ns && !restored && !brought &&
-			    (int64_t)(created_ns + CLOCK_LAG_NS) >= (int64_t)here_ns;
 	const unsigned int helper = flow->flags >> DFW_FLOW_HELPER_SHIFT;
 	const bool stream =
 		entry->key.protocol == IPPROTO_TCP || entry->key.protocol == IPPROTO_SCTP;
@@ -165,21 +189,22 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 			.answered = stream ? !dfw_flow_is_half_open(flow)
 					   : flow->legs[DFW_REPLY].packets > 0},
 		.fields = dfw_flow_fields(flow),
-		.first = wall_seconds(vport_scan, is_new ? created_ns : flow->last_seen_ns),
 		.last = wall_seconds(vport_scan, flow->last_seen_ns),
-		.flows = is_new,
 		.nameless = &vport_scan->scanned->nameless,
 	};
+	struct flow_news news = {};
 
-	if ((int64_t)created_ns >= (int64_t)vport_scan->until_ns) {
+	if (!take_flow_news(vport_scan, entry, &news)) {
 		vport_scan->early++;
 		return;
 	}
-	seen.bytes = new_bytes(vport_scan, entry, is_new);
-	if (seen.bytes < 0 || (!is_new && !seen.bytes && (int64_t)flow->last_seen_ns < since_ns))
+	if (!news.is_new && !news.bytes && (int64_t)flow->last_seen_ns < since_ns)
 		return;
-	if (is_new)
+	if (news.is_new)
 		vport_scan->counted++;
+	seen.first = wall_seconds(vport_scan, news.is_new ? created_ns : flow->last_seen_ns);
+	seen.flows = news.is_new;
+	seen.bytes = (int64_t)news.bytes;
 	/* Until its server name is read, a connection may still be refused. */
 	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
 	if (adopted && !helper)
@@ -196,11 +221,11 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	batch_add(vport_scan->scan->batch, vport_scan->scan->realised, &seen);
 }
 
-/* Whether an earlier scan has logged all of the flow. That is true of most entries in a table of
- * queries or short connections. */
+/* Whether a scan can skip the flow. That is true of most entries in a large table of queries or
+ * short connections. */
 static bool is_logged_in_full(const struct scanned_vport *scanned, const struct dfw_flow *flow)
 {
-	return flow->kind == DFW_KIND_ENDED &&
+	return !is_remembered(scanned, flow) &&
 	       (int64_t)(flow->last_seen_ns + CLOCK_LAG_NS) < (int64_t)scanned->since_ns;
 }
 
@@ -288,7 +313,7 @@ static void find_names(struct vport_scan *vport_scan)
 static void forget_scanned(struct scan *scan, uint32_t slot)
 {
 	if (scan->vports[slot])
-		free(scan->vports[slot]->counts.places);
+		logged_flows_clear(&scan->vports[slot]->flows);
 	free(TAKE_PTR(scan->vports[slot]));
 }
 
@@ -296,7 +321,7 @@ static void forget_scanned(struct scan *scan, uint32_t slot)
 static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 {
 	const struct vport *vport = scan->realised->vports->slots[slot];
-	const struct scan_marks *marks = scan->marks;
+	struct scan_mark *mark = scan->marks ? &scan->marks->slots[slot] : NULL;
 	struct scanned_vport *scanned = scan->vports[slot];
 
 	if (scanned && vport && scanned->vport == vport && scanned->made_ns == vport->made_ns)
@@ -311,10 +336,13 @@ static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 	*scanned = (struct scanned_vport){.vport = vport,
 					  .made_ns = vport->made_ns,
 					  .since_ns = scan->since_ns,
-					  .has_counters = vport->made_ns > scan->since_ns || marks};
-	if (marks && !vport->made_ns &&
-	    memcmp(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid)) == 0)
-		scanned->begun = marks->slots[slot].begun;
+					  .has_counters = vport->made_ns > scan->since_ns || mark};
+	if (!mark || memcmp(mark->uuid, vport->spec->uuid, sizeof(mark->uuid)) != 0)
+		return scanned;
+	if (!vport->made_ns)
+		scanned->begun = mark->begun;
+	scanned->flows = mark->flows;
+	mark->flows = (struct logged_flows){};
 	return scanned;
 }
 
@@ -368,7 +396,6 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	struct scanned_vport *scanned = scanned_of(scan, slot);
 	struct dfw_vport_state state = {};
 	struct vport_scan *vport_scan;
-	uint32_t capacity = 64;
 	int64_t begun;
 
 	if (!scanned || scanned->vport->spec->arriving || until_ns <= scanned->since_ns)
@@ -383,23 +410,19 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	}
 	begun = MAX(begun, 0);
 	map_get(scanned->vport->state, ONLY_KEY, &state);
-	while (capacity < MAX_COUNTED &&
-	       capacity / 2 < state.queues[DFW_KIND_LIVE].count + begun + scanned->counts.nr + 16)
-		capacity *= 2;
 	vport_scan = malloc(sizeof(*vport_scan));
 	if (!vport_scan) {
 		scan->batch->losses[LOSS_UNSEEN] += begun;
 		return NULL;
 	}
-	*vport_scan = (struct vport_scan){
-		.scan = scan,
-		.scanned = scanned,
-		.until_ns = until_ns,
-		.has_flows = confirmed_count(&state) || half_open_count(&state),
-		.has_names = name_count(&state),
-		.walk.map = -1,
-		.due = begun + scanned->early,
-		.counts = {calloc(capacity, sizeof(struct byte_count)), capacity}};
+	*vport_scan =
+		(struct vport_scan){.scan = scan,
+				    .scanned = scanned,
+				    .until_ns = until_ns,
+				    .has_flows = confirmed_count(&state) || half_open_count(&state),
+				    .has_names = name_count(&state),
+				    .walk.map = -1,
+				    .due = begun + scanned->early};
 	return vport_scan;
 }
 
@@ -431,9 +454,9 @@ static void end_vport_scan(struct vport_scan *vport_scan)
 	flow_walk_end(&vport_scan->walk);
 	if (scanned->nameless && vport_scan->has_names)
 		find_names(vport_scan);
-	free(scanned->counts.places);
+	logged_flows_end_scan(&scanned->flows);
+	scanned->has_copies = false;
 	scanned->nameless = NULL;
-	scanned->counts = vport_scan->counts;
 	scanned->since_ns = vport_scan->until_ns;
 	/* Carry the flows that began after this scan's cutoff over to the next scan. Leave out
 	 * those that began after the counters were read, since the next reading includes them. */
@@ -487,7 +510,10 @@ bool scan_step(struct scan *scan, uint64_t end_ns)
 			break;
 	}
 	server_names_close(&scan->realised->events->names);
-	return scan->slot == DFW_MAX_VPORTS;
+	if (scan->slot < DFW_MAX_VPORTS)
+		return false;
+	scan->done_ns = scan->until_ns;
+	return true;
 }
 
 static void finish_vport_scan(struct vport_scan *vport_scan)
@@ -585,6 +611,18 @@ void scan_take_drop(struct scan *scan, const struct event_view *view)
 		scan->batch->losses[LOSS_UNWRITTEN]++;
 }
 
+/* ---- Copies and marks ------------------------------------------------------------------------ */
+
+void scan_take_copy(struct scan *scan, const struct dfw_event *event)
+{
+	struct scanned_vport *scanned = scanned_of(scan, event->slot);
+
+	if (!scanned)
+		return;
+	scanned->has_copies = true;
+	logged_flows_take_copy(&scanned->flows, logged_flow_id(scan->salt, &event->key), event);
+}
+
 void scan_leave_batch(struct scan *scan)
 {
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
@@ -592,28 +630,34 @@ void scan_leave_batch(struct scan *scan)
 			scan->vports[slot]->nameless = NULL;
 }
 
-struct scan_marks *scan_mark(const struct scan *scan)
+struct scan_marks *scan_mark(struct scan *scan)
 {
 	struct scan_marks *marks = calloc(1, sizeof(*marks));
 
 	if (!marks)
 		return NULL;
-	marks->until_ns = scan->until_ns;
+	marks->until_ns = scan->done_ns;
+	marks->salt = scan->salt;
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++) {
-		const struct vport *vport = scan->realised->vports->slots[slot];
-		const struct scanned_vport *scanned = scan->vports[slot];
+		const struct scanned_vport *scanned = scanned_of(scan, slot);
+		struct scan_mark *mark = &marks->slots[slot];
 
-		if (!scanned || !scanned->begun || !vport || scanned->made_ns != vport->made_ns)
+		if (!scanned)
 			continue;
-		memcpy(marks->slots[slot].uuid, vport->spec->uuid, sizeof(vport->spec->uuid));
-		marks->slots[slot].begun = scanned->begun - (uint64_t)scanned->early;
+		memcpy(mark->uuid, scanned->vport->spec->uuid, sizeof(mark->uuid));
+		if (scanned->begun)
+			mark->begun = scanned->begun - (uint64_t)scanned->early;
+		if (!logged_flows_copy(&mark->flows, &scanned->flows)) {
+			scan_marks_free(marks);
+			return NULL;
+		}
 	}
 	return marks;
 }
 
 void scan_close(struct scan *scan)
 {
-	free(TAKE_PTR(scan->marks));
+	scan_marks_free(TAKE_PTR(scan->marks));
 	if (scan->vport_scan)
 		end_vport_scan(TAKE_PTR(scan->vport_scan));
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)

@@ -7,29 +7,22 @@
  * datapath need not send an event for each flow. By default an ended flow stays in its table for 30
  * s or more, and scans come much more often. A flow counts in the one scan whose time includes its
  * start. The datapath counts all new flows, so the number of those that no scan has seen is known,
- * also after a restart.
+ * also after a restart. A byte counts on the host that has passed it: see logged_flows.h.
  */
 
 #include "libdfw/pins/flow_table.h"
 #include "loader/flowlog/batch.h"
+#include "loader/flowlog/marks.h"
 
 struct event_view;
-
-/* Where a scan has ended. It is saved with the flows, so that the next dfwd can continue there. */
-struct scan_marks {
-	uint64_t until_ns;
-	uint64_t events_lost; /* the datapath's count of lost events */
-	struct scan_mark {
-		uint8_t uuid[16];
-		uint64_t begun; /* the datapath's count of the flows before `until_ns` */
-	} slots[DFW_MAX_VPORTS];
-};
 
 struct scan {
 	const struct realised *realised;
 	struct batch *batch;
 	uint64_t since_ns; /* the previous dfwd has counted the flows before this time */
 	uint64_t until_ns; /* this scan counts the flows that began before this time */
+	uint64_t done_ns;  /* `until_ns` of the last scan that is complete, or 0 */
+	uint64_t salt;	   /* for logged_flow_id() */
 	struct vport_scan *vport_scan;
 	uint32_t slot;		  /* the current vport's slot; DFW_MAX_VPORTS: the scan is over */
 	uint32_t nr_sparse;	  /* the vports with traffic but few flows that it has read */
@@ -44,10 +37,13 @@ bool scan_step(struct scan *scan, uint64_t end_ns);
 void scan_leaving_vport(struct scan *scan, const struct vport *vport);
 /* Adds a packet that a rule has denied. */
 void scan_take_drop(struct scan *scan, const struct event_view *view);
+/* Notes the bytes that another host's copy of a flow has brought. */
+void scan_take_copy(struct scan *scan, const struct dfw_event *event);
 /* Must be called before the batch is replaced. */
 void scan_leave_batch(struct scan *scan);
-/* Returns the position of the completed scan (malloc'd), without `events_lost`. NULL: no memory. */
-struct scan_marks *scan_mark(const struct scan *scan);
+/* Returns the marks that belong to the batch as it is now, without `events_lost`. A scan may be
+ * under way. NULL: no memory. */
+struct scan_marks *scan_mark(struct scan *scan);
 void scan_close(struct scan *scan);
 
 #endif

@@ -251,6 +251,13 @@ void events_consume_waiting(struct events *events)
 		consume_up_to(events, DFW_EVENTS_BYTES / sizeof(struct dfw_event));
 }
 
+void events_vport_arrives(struct events *events, const struct vport *vport)
+{
+	EACH_LISTENER(events, at)
+	if (at->listener->vport_arrives)
+		at->listener->vport_arrives(at->part, vport);
+}
+
 void events_vport_leaves(struct events *events, const struct vport *vport)
 {
 	events_consume_waiting(events);

@@ -62,6 +62,8 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 
 /* Delivers all events that are in the ring now. It ends even if more keep coming. */
 void events_consume_waiting(struct events *events);
+/* Tells the listeners that the vport has taken over from another host. */
+void events_vport_arrives(struct events *events, const struct vport *vport);
 /* Delivers waiting events, and tells the listeners that the vport is about to lose its flows. */
 void events_vport_leaves(struct events *events, const struct vport *vport);
 /* Call this once a vport has left the kernel, and before another one gets its slot. Events name

@@ -152,7 +152,7 @@ bool flow_rounds_tick(struct events *events)
 	const uint64_t now = monotonic_ns();
 	const uint64_t interval_s = events->instance->config.flow_interval ?: QUIET_ROUND_S;
 
-	if (!events->heard)
+	if (!(events->heard & (HEARS(DFW_EVENT_FLOW_ACTIVE) | HEARS(DFW_EVENT_FLOW_READ))))
 		return false;
 	if (scan.slot == DFW_MAX_VPORTS) {
 		if (now - scan.begin_ns < interval_s * SECOND_NS)

@@ -33,6 +33,8 @@ struct listener {
 	/* Receives dfwd's own events, which have no sequence number yet. events.h has the
 	 * topics. */
 	void (*take_own)(void *part, char topic, const struct event_record *event);
+	/* Called when a vport has taken over from another host, and has all copies of its flows. */
+	void (*vport_arrives)(void *part, const struct vport *vport);
 	/* Called when a vport is deleted or has migrated away, while its flows still exist. */
 	void (*vport_leaves)(void *part, const struct vport *vport);
 	/* Called after the last event of a removed vport. Its slot may go to another tenant's next,

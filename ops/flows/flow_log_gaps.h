@@ -9,7 +9,7 @@
 #define FLOW_LOG_LOSSES(X)                                                                  \
 	X(UNSEEN, "unseen", "flows ended before they were read, and are missing")           \
 	X(UNSAMPLED, "unsampled", "dropped or logged packets came too fast to be recorded") \
-	X(EVENTS, "events", "events were lost, so denied packets may be missing")           \
+	X(EVENTS, "events", "events were lost, so denied packets or bytes may be missing")  \
 	X(UNWRITTEN, "unwritten", "flows could not be stored, and are missing")             \
 	X(FULL, "full", "flows did not fit within history-size, and are missing")           \
 	X(FOLDED, "folded", "flows were aggregated, without their address or port")         \

@@ -24,6 +24,7 @@ RECORD_DEFINE(report_cell, REPORT_CELL_FIELDS);
 struct open_service {
 	struct report_service shown;
 	struct range_list values;
+	uint64_t flows; /* those that began in the period */
 };
 
 /* The services of one cell. */
@@ -205,9 +206,9 @@ static void count_use(struct arena *arena, struct open_service *service,
 		is_used |= range->low <= values.high && values.low <= range->high;
 	if (!is_used)
 		return;
+	service->flows = add_saturating(service->flows, row->flows);
 	/* A flow that began before the period has a row, but is not counted there. */
-	shown->flows = SOME_I64(
-		MIN(add_saturating((uint64_t)shown->flows.value, MAX(row->flows, 1)), INT64_MAX));
+	shown->flows = SOME_I64(MIN(MAX(service->flows, 1), INT64_MAX));
 	text = range_text(arena, values);
 	if (shown->used.nr < MAX_USED_PORTS && !streq(text, shown->ports))
 		string_list_add(arena, &shown->used, text);

@@ -6,8 +6,10 @@ ipfix_moves.py serve                   echoes on TCP and UDP port 7000
 ipfix_moves.py talk ADDRESS SEED STOP  talks to such a server at random, until the file STOP exists;
                                        it opens no connections while STOP-opening exists
 ipfix_moves.py judge RECORDS PCAP..    compares nfdump's records with the packets that have arrived
+ipfix_moves.py history JSON PCAP..     compares the flow history with them
 """
 import collections
+import json
 import os
 import random
 import socket
@@ -118,4 +120,26 @@ def judge(path, *captures):
     sys.exit(bool(faults) or len(packets) < 10)
 
 
-{"serve": serve, "talk": talk, "judge": judge}[sys.argv[1]](*sys.argv[2:])
+def history(path, *captures):
+    """A failover begins a flow of UDP anew, so only TCP's flows are counted."""
+    packets = collections.defaultdict(list)
+    wanted, logged = collections.Counter(), collections.Counter()
+    for capture in captures:
+        read_capture(capture, packets)
+    for (protocol, _, source_port, port), sent in packets.items():
+        name = "tcp" if protocol == socket.IPPROTO_TCP else "udp"
+        wanted[name, min(source_port, port), "bytes"] += sum(size for _, size in sent)
+        if name == "tcp" and port < source_port:
+            wanted[name, port, "flows"] += 1
+    with open(path, encoding="utf-8") as file:
+        rows = [row for row in json.load(file)["rows"] if row["proto"] in ("tcp", "udp")]
+    for row in rows:
+        logged[row["proto"], row["dport"], "bytes"] += row["bytes"]
+        if row["proto"] == "tcp":
+            logged["tcp", row["dport"], "flows"] += row["flows"]
+    for key in sorted({*wanted, *logged}):
+        print(*key, "carried", wanted[key], "logged", logged[key])
+    sys.exit(wanted != logged or not wanted)
+
+
+{"serve": serve, "talk": talk, "judge": judge, "history": history}[sys.argv[1]](*sys.argv[2:])

@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # A VM talks while it moves and while daemons and exporters restart, in a random order. What nfdump
-# adds up must equal a capture, for each flow and each interval. DFW_SEED repeats a run.
+# adds up must equal a capture, for each flow and each interval, and so must the flow history for
+# each service. DFW_SEED repeats a run.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
@@ -54,30 +55,35 @@ begin() {
 }
 must "a VM talks on one of two hosts, which export to nfcapd" begin
 
-# The talkers pause, since a device that goes away loses packets behind the firewall.
+# The talkers pause, since a device that goes away loses packets behind the firewall. It also takes
+# its hooks along, so the old host would count the packets, too, until its dfwd has removed them.
 replug() {
     local to=${OTHER[$AT]}
     kill -STOP "${TALKERS[@]}" && nap 0.5 &&
         ip -n "${HOST_SPACE[$AT]}" link set tap1 netns "${HOST_SPACE[$to]}" &&
         no_ipv6 "${HOST_SPACE[$to]}" tap1 && AT=$to
 }
-link_up() { ip -n "${HOST_SPACE[$AT]}" link set tap1 master br0 up && kill -CONT "${TALKERS[@]}"; }
+link_up() {
+    ip -n "${HOST_SPACE[$AT]}" link set tap1 master br0 up &&
+        until_true 30 pings "${VM[1]}" "$WIRE_IP" && kill -CONT "${TALKERS[@]}"
+}
 is_filtered() { ctl_on "$AT" -j vport show vm1 | jq -e .attached >/dev/null; }
+is_unhooked() { ! test -e "/sys/fs/bpf/dfw/${HOST_INSTANCE[${OTHER[$AT]}]}/vports/vm1/link_in"; }
 has_left() { ! test -e "/sys/fs/bpf/dfw/${HOST_INSTANCE[${OTHER[$AT]}]}/vports/vm1"; }
 # The VM runs at its destination for a while before the migration ends.
 migrates() {
     saying ctl_on "$AT" migrate prepare vm1 --to "${OTHER[$AT]}" &&
-        saying ctl_on "$AT" migrate start vm1 && replug && until_true 30 is_filtered && link_up &&
-        nap "0.$((RANDOM % 10))" && saying ctl_on "$AT" migrate activate vm1 &&
-        until_true 60 has_left
+        saying ctl_on "$AT" migrate start vm1 && replug && until_true 30 is_filtered &&
+        until_true 30 is_unhooked && link_up && nap "0.$((RANDOM % 10))" &&
+        saying ctl_on "$AT" migrate activate vm1 && until_true 60 has_left
 }
 # The old host reports its part when its daemons are back. Young connections would have no copy.
 fails_over() {
     touch "$TMP/stop-opening" && nap 4 && host_die "$AT" && replug && rm "$TMP/stop-opening" &&
         until_true 60 sees "$AT" "${OTHER[$AT]}" dead &&
         saying ctl_on "$AT" vport add vm1 --moved --dev tap1 --mac "${VM_MAC[1]}" &&
-        link_up && daemon_on "${OTHER[$AT]}" && syncd_on "${OTHER[$AT]}" &&
-        cluster_whole && until_true 60 has_left
+        daemon_on "${OTHER[$AT]}" && syncd_on "${OTHER[$AT]}" && cluster_whole &&
+        until_true 60 has_left && link_up
 }
 dfwd_restarts() { dfwd_end_on "$AT" TERM && nap 1 && daemon_on "$AT"; }
 dfwd_crashes() { dfwd_end_on "$AT" KILL && nap 1 && daemon_on "$AT"; }
@@ -106,3 +112,9 @@ agrees() {
 }
 adds_up() { until_true 20 agrees && sed 's/^/# /' "$TMP/verdict" || because "$(<"$TMP/verdict")"; }
 it "nfdump has each byte once, in its interval, and each connection's end" adds_up
+history_adds_up() {
+    ctl_on a -j flow history >"$TMP/history" || return 1
+    "${TOOL[@]}" history "$TMP/history" "$TMP/vm.pcap" "$TMP/wire.pcap" >"$TMP/sums" 2>&1 ||
+        because "$(<"$TMP/sums")"
+}
+it "the flow history has each byte and each connection once" history_adds_up
