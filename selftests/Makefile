@@ -191,7 +191,8 @@ $(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
 # Without optimisation, gcc would also compile the unused callbacks in the datapath's headers.
 $(call san,$(HOST_FUZZERS)): private SANITIZE += -O1
 ARCHIVES += $(B)/fuzz/obj/tested.a
-UNFUZZED := $(filter $(UNCHECKED) export/% loader/%,$(TESTED_CODE))
+RUN_FILES := loader/exports/% loader/flowlog/marks.c loader/flowlog/logged_flows.c
+UNFUZZED := $(filter-out $(RUN_FILES),$(filter $(UNCHECKED) export/% loader/%,$(TESTED_CODE)))
 $(B)/fuzz/obj/tested.a: $(call fuzzed,$(filter-out $(UNFUZZED),$(TESTED_CODE))) \
 	$(call obj,$(UNFUZZED))
 $(SEARCHERS): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/tested.a

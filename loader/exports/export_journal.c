@@ -38,15 +38,19 @@ void export_journal_read(const struct export_journal *journal, struct export_sta
 	FILE *in = fopen(journal->path, "re");
 	struct journal_record record;
 	char text[EVENT_TEXT_LEN];
+	uint64_t last_event = 0;
 
 	if (!in)
 		return;
 	while (read_journal_record(in, &record, text)) {
+		if (text[0] && record.sequence <= last_event)
+			break;
 		state->sequence = MAX(state->sequence, record.sequence);
 		state->begin_ns = record.begin_ns;
 		reported_flows_apply(&state->flows, &record.change);
-		if (!text[0] || !record.sequence)
+		if (!text[0])
 			continue;
+		last_event = record.sequence;
 		if (!state->kept)
 			state->kept = kept_events_new();
 		kept_events_add(state->kept, record.sequence, record.slot, text);
