@@ -16,6 +16,7 @@
 
 #include "common/base/sorted.h"
 #include "ops/report/report.h"
+#include "server/access/access.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
@@ -123,7 +124,7 @@ static bool passes_end(const struct end *end, bool to_vm, const struct frame *fr
 	return device_passes(host->taps[end->number], to_vm, frame);
 }
 
-static bool probe_passes(const struct end *from, const struct end *to, uint16_t port)
+static struct frame probe_frame(const struct end *from, const struct end *to, uint16_t port)
 {
 	const struct side sender = side_of_end(from), receiver = side_of_end(to);
 	const struct tcp_fields syn = new_syn(port);
@@ -131,6 +132,13 @@ static bool probe_passes(const struct end *from, const struct end *to, uint16_t 
 
 	frame_tcp(&frame, &syn);
 	frame_done(&frame);
+	return frame;
+}
+
+static bool probe_passes(const struct end *from, const struct end *to, uint16_t port)
+{
+	const struct frame frame = probe_frame(from, to, port);
+
 	return passes_end(from, false, &frame) && passes_end(to, true, &frame);
 }
 
@@ -691,6 +699,9 @@ static void play_fault(const struct fault *fault)
 		}
 		check_page();
 	}
+	/* A host whose fault concerns one VM still knows the cluster's policy. */
+	if (!fault->hits_host && CHECK_EQ(ask_for_report(victim->host, ""), 0))
+		check_report_is_exact(fault, victim);
 	end_fault(fault, victim);
 	check_no_report_hides_a_path();
 	check_sound_cluster();
@@ -714,6 +725,44 @@ static void migrate(struct end *vm, int to)
 	check_no_report_hides_a_path();
 	on(to);
 	CHECK(soon_shows(text("migrate activate %s", name_of(vm)), ""));
+	check_no_report_hides_a_path();
+}
+
+static void roll_migration_back(struct end *vm, int to)
+{
+	note_step(text("%s does not migrate to h%d", name_of(vm), to));
+	on(vm->host);
+	CHECK(does(text("migrate prepare %s --to h%d --wait 20", name_of(vm), to)));
+	CHECK(does(text("migrate start %s", name_of(vm))));
+	change_policy();
+	check_no_report_hides_a_path();
+	on(vm->host);
+	CHECK(does(text("migrate rollback %s", name_of(vm))));
+	check_no_report_hides_a_path();
+}
+
+/* The VM's host goes on without its daemons, and with its other VMs under an older policy. */
+static void fail_over(struct end *vm, int to)
+{
+	struct end former = *vm;
+
+	note_step(text("%s fails over to h%d", name_of(vm), to));
+	on(vm->host);
+	kill_dfwsyncd(vm);
+	kill_dfwd(vm);
+	pull_out(vm);
+	pass_seconds(10);
+	change_policy();
+	vm->host = to;
+	plug_in(vm);
+	CHECK(does(text("vport add %s --moved --dev tap%d --mac 02:00:00:00:77:%02d", name_of(vm),
+			vm->number, vm->number)));
+	check_no_report_hides_a_path();
+	pass_seconds(5);
+	CHECK(check_no_report_hides_a_path().leaks);
+	on(former.host);
+	start_dfwd(&former);
+	start_dfwsyncd(&former);
 	check_no_report_hides_a_path();
 }
 
@@ -790,6 +839,16 @@ static bool lists_change(const char *operation, int h)
 	return false;
 }
 
+/* Returns each change's operation, and its number of calls. */
+static const char *reported_changes(void)
+{
+	struct string_list all = {};
+
+	list_for_each (action, &report.changes)
+		*list_push(&arena, &all) = text("%s %zu", action->name, 1 + action->steps.nr);
+	return strings_joined(&arena, &all, ", ");
+}
+
 static void test_period(void)
 {
 	struct end *web = &ends[0], *db = &ends[1], *lab = &ends[2], *other_web = &ends[3];
@@ -836,6 +895,42 @@ static void test_period(void)
 		CHECK_EQ(report.changes.nr, 1);
 		CHECK(lists_change("vport-set", 1));
 	}
+	TEST("a rule is used if either of its ends has had a hit in the period")
+	{
+		for (int end = 0; end < 2; end++) {
+			const bool at_receiver = end == 1;
+			const struct frame syn = probe_frame(web, db, SSH);
+
+			pass_seconds(30);
+			CHECK(passes_end(at_receiver ? db : web, at_receiver, &syn));
+			pass_seconds(3);
+			CHECK_EQ(ask_for_report(0, "--since 20s"), 0);
+			CHECK_TEXT(unused_rules(), "default/mail, default/idle");
+		}
+	}
+	TEST("the same command for one VM after the other is one change, unless time has passed")
+	{
+		on(0);
+		CHECK(does("vport set vm1 --tag +env=a"));
+		CHECK(does("vport set vm2 --tag +env=a"));
+		CHECK(does("vport set vm3 --tag +env=a"));
+		CHECK(does("vport set vm4 --tag +env=b"));
+		pass_seconds(15);
+		CHECK(does("vport set vm5 --tag +env=b"));
+		CHECK_EQ(ask_for_report(0, "--since 20s"), 0);
+		CHECK_TEXT(reported_changes(), "vport-set 3, vport-set 1, vport-set 1");
+	}
+	TEST("the flows of a deleted VM count for the zone of its tags")
+	{
+		on(other_web->host);
+		delete_vport(other_web);
+		pass_seconds(3);
+		CHECK_EQ(ask_for_report(0, ""), 0);
+		CHECK_EQ(reported_flows(WEB, DB, SSH), 3);
+		on(other_web->host);
+		add_vport(other_web);
+		pass_seconds(3);
+	}
 	TEST("while a host is away, no service is called unused")
 	{
 		cut_network(lab);
@@ -847,6 +942,94 @@ static void test_period(void)
 		CHECK(fails("report", HOST_IS_MISSING, "h2*vm3*the host does not answer"));
 		mend_network(lab);
 		CHECK(is_green());
+	}
+}
+
+/* Adds changes to h0's audit log that are later than all others. */
+static bool adds_changes(int nr)
+{
+	on(0);
+	return host_sql(
+		"/var/lib/dfw/t/state.db",
+		"WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)"
+		" INSERT INTO audit SELECT host, failures, position + i,"
+		" json_set(entry, '$.arguments.name', 'v' || i) FROM n,"
+		" (SELECT * FROM audit WHERE host = '' AND NOT failures ORDER BY position DESC "
+		"LIMIT 1)",
+		nr);
+}
+
+static void test_many_changes(void)
+{
+	TEST("a flood of other changes does not displace those of the policy")
+	{
+		on(0);
+		CHECK(does("vport add spare --mac 02:00:00:00:99:01"));
+		CHECK(does("vport del spare"));
+		CHECK(adds_changes(1000));
+		CHECK_EQ(ask_for_report(0, ""), 0);
+		CHECK(report.more_changes);
+		CHECK(lists_change("policy-apply", 0));
+		CHECK(!lists_change("vport-add", 1));
+	}
+}
+
+/* ---- A tenant -------------------------------------------------------------------------------- */
+
+static const char *new_editor_token(void)
+{
+	on(0);
+	CHECK(does("-j token add ed --role editor --tier dba"));
+	return json_text(arena_take_json(&arena, json_within(printed)), "token");
+}
+
+/* Calls an operation as dfw-api does, and returns its result. */
+static json_t *editor_calls(const char *token, const char *operation, json_t *arguments)
+{
+	struct api_user user;
+	json_t *reply = NULL;
+
+	on(0);
+	if (!CHECK_EQ(access_identify("t", &(struct credentials){.token = token}, &arena, &user),
+		      0))
+		return NULL;
+	CHECK_EQ(access_call(&(struct dfw_context){.instance = "t"}, &user, operation, arguments,
+			     &reply),
+		 0);
+	return json_object_get(arena_take_json(&arena, reply), "result");
+}
+
+static void test_tenant(void)
+{
+	struct end *db = &ends[1], *lab = &ends[2], *ops = &ends[4];
+
+	TEST("a tenant's report has neither the denials of other ends, nor another token's changes")
+	{
+		const char *token, *namesake;
+
+		on(0);
+		CHECK(enforces("tier dba delegated applied-to tag app=db {\n}\n"
+			       "tier rest { quiet: drop out from tag app=ops service tcp 7 }\n"
+			       "default in drop\ndefault out allow\n"));
+		token = new_editor_token();
+		namesake = new_editor_token();
+		editor_calls(
+			token, "rule-add",
+			json_pack("{s:s, s:s}", "rule", "a: drop in service tcp 1", "tier", "dba"));
+		editor_calls(
+			namesake, "rule-add",
+			json_pack("{s:s, s:s}", "rule", "b: drop in service tcp 2", "tier", "dba"));
+		pass_seconds(3);
+		CHECK(!probe_passes(ops, db, 7));
+		CHECK(!probe_passes(lab, db, 9));
+		pass_seconds(3);
+		CHECK_EQ(record_decode(segmentation_report,
+				       editor_calls(token, "report", json_object()), &arena,
+				       &report),
+			 0);
+		CHECK(or_show(strstr(reported_denials(), "tcp 9"), reported_denials()));
+		CHECK(or_show(!strstr(reported_denials(), "tcp 7"), reported_denials()));
+		CHECK_EQ(report.changes.nr, 1);
 	}
 }
 
@@ -866,6 +1049,8 @@ int main(void)
 		}
 	}
 	test_period();
+	test_tenant();
+	test_many_changes();
 	TEST("in a sound cluster, a cell lists a port exactly if a probe passes")
 	{
 		change_policy();
@@ -879,6 +1064,18 @@ int main(void)
 	TEST("nor at any step of a migration")
 	{
 		migrate(&ends[3], 1);
+		check_sound_cluster();
+		print_story_of_failure();
+	}
+	TEST("nor in a migration that is rolled back")
+	{
+		roll_migration_back(&ends[3], 2);
+		check_sound_cluster();
+		print_story_of_failure();
+	}
+	TEST("nor in a failover")
+	{
+		fail_over(&ends[3], 2);
 		check_sound_cluster();
 		print_story_of_failure();
 	}
