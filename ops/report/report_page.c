@@ -436,7 +436,9 @@ static struct page_path describe_path(struct page page, size_t index)
 	return path;
 }
 
-/* Also fills page->detail_of. A closed cell is listed only as an exception to "all others". */
+/* Returns the rows of the table of paths. Cells with the same source and description share a row,
+ * and page->detail_of gives each cell's row for its link. Closed cells get no row, except in a
+ * matrix that is too large to draw: there the row for "all other zones" may be open. */
 static struct page_paths find_paths(const struct page *page)
 {
 	const struct report_cell_list *cells = &page->report->cells;

@@ -81,7 +81,8 @@ static int admit_change(const struct scope *scope, struct quota_state after,
 	return r;
 }
 
-/* The editor's parts must also build if a running commit-confirm takes the operator's back. */
+/* An operator's change that awaits confirmation may still be rolled back, but the editor's parts
+ * stay. So they must also build together with the policy from before that change. */
 static int admit_beside_fallback(const struct scope *scope, struct arena *arena,
 				 const struct policy_bundle *whole)
 {

@@ -82,7 +82,8 @@ static uint64_t changes_behind(const struct datapath_vport *vport, const struct 
 	return lag->changes + collect_queued(vport);
 }
 
-/* Whether the peer lacks so little that the VM could be paused for a migration to it. */
+/* Whether the peer's copy of the flows is nearly up to date. The rest is sent while the migrating
+ * VM is paused, so it must be small. A scan of the table may still find many changes. */
 static bool lag_is_safe(const struct datapath_vport *vport, const struct sync_lag *lag)
 {
 	const bool scans = vport && (vport->scan_wanted || vport->scanning);
