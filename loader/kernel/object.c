@@ -27,7 +27,6 @@
 #include "loader/kernel/maps.h"
 #include "loader/kernel/namespace.h"
 #include "loader/kernel/object.h"
-#include "loader/kernel/narrow_flows.h"
 #include "loader/kernel/pins_lock.h"
 #include "common/base/hash.h"
 #include "loader/kernel/preemption.h"
@@ -164,14 +163,14 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	if (layout.version == layout_version && layout.maps == count_maps(object) &&
 	    instance_maps_fit(object) && fits(object))
 		return 0;
-	if (layout.flows != DFW_FLOWS_SINCE && layout.flows != NARROW_FLOWS_SINCE) {
-		const bool is_too_old = layout.flows < NARROW_FLOWS_SINCE;
+	if (layout.flows != DFW_FLOWS_SINCE) {
+		const bool is_too_old = layout.flows < DFW_FLOWS_SINCE;
 
 		snprintf(why, sizeof(why),
 			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
 			 "cannot read%s",
 			 layout.version, layout.build, layout_version,
-			 is_too_old ? ": upgrade to 0.6 first" : "");
+			 is_too_old ? ": upgrade to 0.7 first" : "");
 		return refuse_pin(pin_path(object->instance, "layout", path), why,
 				  object->instance);
 	}

@@ -20,7 +20,6 @@
 #include "loader/kernel/previous.h"
 #include "common/base/log.h"
 #include "loader/kernel/maps.h"
-#include "loader/kernel/narrow_flows.h"
 #include "loader/kernel/pins_lock.h"
 #include "loader/hooks/uplink.h"
 #include "common/base/util.h"
@@ -346,8 +345,6 @@ int previous_flows(const struct previous *previous, const struct vport *vport,
 		vport_map_open(instance, name, "notes", sizeof(struct dfw_note));
 	int r;
 
-	if (flows == -ESTALE)
-		return narrow_flows_each(instance, name, each, data);
 	if (flows < 0)
 		return flows;
 	if (notes < 0)
@@ -402,20 +399,6 @@ int previous_retire(const struct object *object, struct previous *previous,
 
 /* ---- Another build's interrupted upgrade ----------------------------------------------------- */
 
-/* Writes the present time into a config's `led_since_cs`, which has 32 bits in release 0.6. */
-static void write_led_since(const struct element *config, char *since)
-{
-	const struct btf_member *member =
-		btf_find_member(config->btf, config->type, "led_since_cs");
-	const int64_t now_cs = dfw_centiseconds(monotonic_ns());
-	const uint32_t narrow_cs = (uint32_t)now_cs;
-
-	if (btf__resolve_size(config->btf, member->type) == sizeof(now_cs))
-		memcpy(since, &now_cs, sizeof(now_cs));
-	else
-		memcpy(since, &narrow_cs, sizeof(narrow_cs));
-}
-
 /* Advances a vport's upgrade. With `lead`, the new datapath starts to decide its packets. Otherwise
  * the vport is marked as fully upgraded. */
 static int switch_vport(struct previous *led, struct vport *vport, bool lead)
@@ -425,6 +408,7 @@ static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 	struct dfw_vport_config is = {};
 	char *flags = r < 0 ? NULL : TAKE(0, is, flags);
 	char *since = r < 0 ? NULL : TAKE(0, is, led_since_cs);
+	const int64_t now_cs = dfw_centiseconds(monotonic_ns());
 
 	if (r < 0)
 		return r;
@@ -439,7 +423,7 @@ static int switch_vport(struct previous *led, struct vport *vport, bool lead)
 		is.flags = is.flags & ~DFW_VPORT_UPGRADING;
 	memcpy(flags, &is.flags, sizeof(is.flags));
 	if (lead)
-		write_led_since(&element, since);
+		memcpy(since, &now_cs, sizeof(now_cs));
 	return map_put(element.map, ONLY_KEY, element.values);
 }
 

@@ -337,6 +337,9 @@ static void judge_identity(struct findings at, const struct member_status *host)
 			    time_text(expires, text));
 }
 
+/* The handshake does not tell the hosts of the release before it apart, so it admits them. */
+#define OLDEST_PEER_RELEASE "0.7"
+
 /* Judges a host that is not known to be down. */
 static void judge_living_host(struct findings at, const struct member_status *host)
 {
@@ -352,6 +355,11 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 	if (reports_health && host->health.dfwd_silent)
 		add_problem(at, PROBLEM_DFWD_SILENT,
 			    "its dfwd does not answer, so it receives no changes");
+	if (answered && strverscmp(host->health.version, OLDEST_PEER_RELEASE) < 0)
+		add_problem(at, PROBLEM_LAG,
+			    "its release %.20s is too old for this one, so it gets no quarantines: "
+			    "upgrade it to " OLDEST_PEER_RELEASE,
+			    host->health.version);
 	if (host->behind)
 		add_problem(at, PROBLEM_LAG, "its policy differs from the cluster's%s%s",
 			    error ? ": " : "", string_or(error, ""));

@@ -10,30 +10,11 @@ RECORD_DEFINE(quarantine_copy, QUARANTINE_COPY_FIELDS);
 RECORD_DEFINE(logged_quarantines, LOGGED_QUARANTINES_FIELDS);
 RECORD_DEFINE(quarantine_changes, QUARANTINE_CHANGES_FIELDS);
 
-/* A host of release 0.6 knows no VMs, and has changed only the named vport. */
-static int change_other_nics(const struct dfw_context *owner, struct arena *arena,
-			     const struct quarantine_copy *copy, const struct string_list *vports)
-{
-	struct quarantine_arguments request = copy->request;
-	const struct operation *operation =
-		copy->ends ? OPERATION(unquarantine) : OPERATION(quarantine);
-	struct any_answers unused;
-	int r = 0;
-
-	request.vm.target.if_match = NULL;
-	for (size_t i = 1; i < vports->nr && r == 0; i++) {
-		request.vm.target.name = vports->items[i];
-		r = gather_row(owner, operation, arena, &request, &unused);
-	}
-	return r;
-}
-
 /* Completes *result, which holds the answer of the VM's host. */
 static int repeat_here(const struct dfw_context *context, struct arena *arena,
 		       const struct answer_origin *origin, struct quarantine_copy copy,
 		       struct quarantine_result *result)
 {
-	const struct dfw_context owner = context_at(context, origin);
 	_cleanup_free_ char *own = own_host_name(context->instance);
 	struct quarantine_result here;
 	int r;
@@ -48,11 +29,7 @@ static int repeat_here(const struct dfw_context *context, struct arena *arena,
 		return 0;
 	}
 	result->local = false;
-	if (result->vm)
-		return 0;
-	result->vm = here.vm;
-	result->vports = here.vports;
-	return change_other_nics(&owner, arena, &copy, &here.vports);
+	return 0;
 }
 
 static int merge_beginning(const struct dfw_context *context, struct arena *arena,

@@ -26,6 +26,9 @@ begin() {
 }
 must "host a has this tree, and host b has 0.6.0" begin
 
+is_too_old() { ! ctl_on a status >"$TMP/out" 2>&1 && said "b.*release 0.6.0 is too old"; }
+it "status fails, and names the release" until_true 30 is_too_old
+
 refuses() { not apply_on a <<<"$RING" && said "host b: it cannot read.*'same'" && misses 2 1; }
 it "the policy is refused, with the host and the word that it does not know" refuses
 
@@ -36,10 +39,13 @@ forced() {
 it "if it is forced, the old host keeps its rules" forced
 it "...and status says why" until_true 30 status_fails
 
+# Its pins are too old to be taken over, so it goes by way of 0.7.0.
 upgrades() {
+    BUILDS[b]=$(build_of "$(release 0.7.0)" -O0) || return 1
+    syncd_end_on b TERM && dfwd_end_on b TERM && DFWD=${BUILDS[b]}/dfwd dfwd_on b &&
+        dfwd_end_on b TERM || return 1
     BUILDS[b]=$BUILD
-    syncd_end_on b TERM && dfwd_end_on b TERM && host_rise b && until_true 60 reaches 1 2 &&
-        misses 3 2
+    host_rise b && until_true 60 reaches 1 2 && misses 3 2
 }
 it "after its upgrade it enforces the ring" upgrades
 

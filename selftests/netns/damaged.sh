@@ -165,13 +165,13 @@ old_pins() {
     reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM || return 1
     # The members `version` and `flows` of struct dfw_layout.
     read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
-        jq -r '.value | .[0] = "25" | .[52] = "18" | join(" ")')
+        jq -r '.value | .[0] = "26" | .[52] = "26" | join(" ")')
     bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" &&
-        refuses 1 "layout version 25.*upgrade to 0.6 first.*--detach" \
+        refuses 1 "layout version 26.*upgrade to 0.7 first.*--detach" \
             nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" -c "$CONFIG" &&
         works && come_shut 1 3
 }
-it "the pins of a release before 0.6 are refused and go on; new devices are blocked" old_pins
+it "the pins of a release before 0.7 are refused and go on; new devices are blocked" old_pins
 it "dfwd --detach opens them, and later ones" eval 'detach && is_open 1 && replug 1 && is_open 1'
 
 # A FIFO in place of a file holds dfwd in open(2) for as long as the test wants.

@@ -73,7 +73,6 @@ static void env_host_changed(void *data)
 static void env_vport_changed(void *data, struct uuid vport)
 {
 	remote_vport_changed(data, vport);
-	quarantine_tags_changed(data, vport);
 	vport_records_changed(data, vport);
 }
 

@@ -128,7 +128,6 @@ void changes_turn(struct syncd *d)
 	if (!d->cluster.sync)
 		return;
 	quarantine_log_turn(d);
-	quarantine_tags_turn(d);
 	tokens_turn(d);
 	machine_log_turn(d);
 	while (*link) {

@@ -11,12 +11,8 @@
 #define SUBMIT_MS	250 /* the least time between two such requests of a host */
 #define RETRY_MS	5000
 
-bool quarantine_tags_only(const struct sync_vport *vport)
-{
-	return vport_attribute(vport->description, VPORT_WIRE_VM).bad;
-}
-
-void quarantine_log_read(struct syncd *d)
+/* Brings `logged` up to date, which invalidates pointers into it. */
+static void quarantine_log_read(struct syncd *d)
 {
 	const struct entry_dict *records = cluster_log_records(d, QUARANTINE_KIND);
 	struct quarantine_log *log = &d->quarantines;
@@ -31,7 +27,6 @@ void quarantine_log_read(struct syncd *d)
 		return;
 	log->hash = hash;
 	log->is_told = false;
-	log->knows_tags = false;
 	log->tell_ms = 0;
 	arena_free(&log->arena);
 	log->logged = (struct logged_quarantines){};
@@ -62,16 +57,12 @@ static void note_rival(void *data, const struct sync_vport *vport)
 	struct vm_nic nic = {.vport = name, .vm = vm, .vm_id = vm_id};
 	_cleanup_arena_ struct arena arena = {};
 	struct rival_search *search = data;
-	struct vport_info info;
 
 	if (vport->host == search->host && !vport->contested)
 		return;
 	vport_text(vport->description, VPORT_NAME, name);
 	vport_text(vport->description, VPORT_WIRE_VM, vm);
 	vport_text(vport->description, VPORT_WIRE_VM_ID, vm_id);
-	if (quarantine_tags_only(vport) &&
-	    vport_to_info(vport->vport, vport->epoch, vport->description, &arena, &info) == 0)
-		nic.vm_id = info.status.settings.vm_id;
 	nic = vm_nic_complete(&arena, nic);
 	if (quarantine_covers(&search->quarantine, &nic) && !vport->ended &&
 	    !signatures_revoked(search->d, vport->host) && !vport_is_removed(search->d, vport))
@@ -110,7 +101,9 @@ static bool plain_host_may(struct syncd *d, uint32_t host, const struct quaranti
 	return has_vm_alone(d, host, change);
 }
 
-bool quarantine_log_append(struct syncd *d, uint32_t host, const struct quarantine *change)
+/* Logs the beginning or end of a quarantine for `host`, if that has the right. Returns whether the
+ * log has it now. This must be an operator host. */
+static bool quarantine_log_append(struct syncd *d, uint32_t host, const struct quarantine *change)
 {
 	const struct log_entry *entry =
 		dict_get(cluster_log_records(d, QUARANTINE_KIND), change->id);
@@ -307,7 +300,5 @@ void quarantine_log_stop(struct syncd *d)
 	arena_free(&log->arena);
 	arena_free(&log->lacking_arena);
 	dict_clear(&log->quiet_until_ms);
-	dict_clear(&log->tagged);
-	dict_clear(&log->due);
 	*log = (struct quarantine_log){};
 }

@@ -163,7 +163,7 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 		return put_vlans(writer, field, value);
 	if (field->max)
 		return put_list(writer, field, value);
-	/* Even if it is empty, this field tells that the host knows VMs. */
+	/* Even if it is empty, this field tells a host of 0.7 that this one knows VMs. */
 	if (field->wire == VPORT_WIRE_VM && streq(json_string_value(value), ""))
 		put_text_value(writer, field->wire, "");
 	return put_text_field(writer, field->wire, json_string_value(value));
@@ -413,16 +413,6 @@ static int list_vlans(const struct dfw_vlans *vlans, struct arena *arena,
 	return record_decode(vlan_item_list, json, arena, list);
 }
 
-/* A host of release 0.6 sends only its follower's tags. */
-static const char *vm_id_from_tags(struct arena *arena, const struct string_map *tags)
-{
-	vport_vm_id_storage id = "";
-
-	vm_id_of_nic(string_map_get(tags, FOLLOW_TAG), string_map_get(tags, FOLLOW_ID_TAG),
-		     string_map_get(tags, FOLLOW_VM_TAG), id);
-	return arena_strdup(arena, id);
-}
-
 int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct arena *arena,
 		  struct vport_info *info)
 {
@@ -479,7 +469,7 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 	if (!vport_name_valid(status->settings.vm))
 		status->settings.vm = "";
 	if (!vm_id_valid(status->settings.vm_id))
-		status->settings.vm_id = vm_id_from_tags(arena, &status->settings.tags);
+		status->settings.vm_id = "";
 	/* An empty text means the same as none, as in put_text_field(). */
 	if (!status->settings.profile[0])
 		status->settings.profile = DEFAULT_PROFILE;
