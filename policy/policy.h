@@ -156,10 +156,12 @@ int policy_to_text(const struct policy *policy, char **text);
  * service http log". Finds it by stable id. *text is malloc'd. -ENOENT when there is none. */
 int policy_rule_text(const struct policy *policy, uint32_t rule_id, char **text);
 
-/* Lists all rules in the order of evaluation, with the built-in ones and the defaults. *texts is
- * malloc'd. Returns 0 or -ENOMEM. */
+struct hash_table;
+/* Lists the rules in the order of evaluation, with the built-in ones and the defaults. `only` has
+ * the ids of the wanted rules as its keys; NULL stands for all. *texts is malloc'd. Returns 0 or
+ * -ENOMEM. */
 int policy_rule_texts(const struct policy *policy, uint32_t generation,
-		      struct dfw_rule_text **texts, size_t *nr);
+		      const struct hash_table *only, struct dfw_rule_text **texts, size_t *nr);
 
 struct policy_packet;
 

@@ -21,6 +21,7 @@
 #include "loader/kernel/tables.h"
 #include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
+#include "common/base/hash_table.h"
 
 /* ---- Arrays ---------------------------------------------------------------------------------- */
 
@@ -243,8 +244,28 @@ int ruleset_make(const struct object *object, const struct compiled_ruleset *rul
 	return 0;
 }
 
-bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation)
+/* Returns the ids of the rules in the tables, or NULL if all of the policy's are to be listed. */
+static struct hash_table *listed_rule_ids(struct arena *arena, const struct policy *policy,
+					  const struct compiled *compiled)
 {
+	struct hash_table *ids;
+
+	if (policy_nr_rules(policy) <= RULE_TEXTS_ALL)
+		return NULL;
+	ids = arena_new(arena, struct hash_table, 1);
+	for (size_t i = 0; compiled && i < compiled->nr_rulesets; i++) {
+		struct dfw_rule_info *rules = compiled->rulesets[i].rules;
+
+		for (uint32_t k = 0; k < compiled->rulesets[i].header.nr_rules; k++)
+			hash_table_add(arena, ids, &rules[k].id, sizeof(rules[k].id), &rules[k]);
+	}
+	return ids;
+}
+
+bool rule_texts_pin(const struct object *object, const struct policy *policy,
+		    const struct compiled *compiled, uint32_t generation)
+{
+	_cleanup_arena_ struct arena arena = {};
 	_cleanup_free_ struct dfw_rule_text *texts = NULL;
 	_cleanup_close_ int map = -1;
 	char path[PATH_MAX];
@@ -254,7 +275,8 @@ bool rule_texts_pin(const struct object *object, const struct policy *policy, ui
 	pin_path(object->instance, "rules", path);
 	if (!policy)
 		return pin_remove(path) == 0;
-	r = policy_rule_texts(policy, generation, &texts, &nr);
+	r = policy_rule_texts(policy, generation, listed_rule_ids(&arena, policy, compiled), &texts,
+			      &nr);
 	if (r == 0)
 		r = map = object_make_map(object, &object->rule_texts, "rules", (uint32_t)nr);
 	if (r >= 0)

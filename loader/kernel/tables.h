@@ -88,9 +88,13 @@ int row_maps_open(const struct object *object, uint32_t index, struct row_maps *
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
 	      const struct row_change *change);
 
+/* Of a policy with more rules, the pin `rules` lists only those that the host has loaded. */
+#define RULE_TEXTS_ALL 10000
+
 /* Pins a readable list of the policy's rules as `rules`, or removes it if `policy` is NULL. No
  * packet depends on it, so a failure only logs a warning, removes the old pin and returns false. */
-bool rule_texts_pin(const struct object *object, const struct policy *policy, uint32_t generation);
+bool rule_texts_pin(const struct object *object, const struct policy *policy,
+		    const struct compiled *compiled, uint32_t generation);
 
 /* Returns the key in the map addr_spaces for a prefix, of `bits` out of 128, in an address
  * space. */

@@ -694,7 +694,8 @@ static void list_policy(const struct revision *revision)
 		service_list_of(&arena, revision->policy, revision->generation);
 	char path[PATH_MAX];
 
-	realised->listed = rule_texts_pin(realised->object, revision->policy, revision->generation);
+	realised->listed = rule_texts_pin(realised->object, revision->policy, revision->compiled,
+					  revision->generation);
 	run_dir_path(realised->instance, SERVICE_LIST_FILE, path);
 	if (!revision->policy || record_save(policy_services, path, &services) < 0)
 		unlink(path);
@@ -732,7 +733,8 @@ static int commit_rebuilt(struct revision *revision)
 		resolve(revision);
 	else if (revision->compiled)
 		events_set_rules(realised->events, revision->compiled);
-	if (revision->policy != realised->policy || !realised->listed)
+	if (revision->policy != realised->policy || !realised->listed ||
+	    (revision->policy && policy_nr_rules(revision->policy) > RULE_TEXTS_ALL))
 		list_policy(revision);
 	steering_follow(&realised->steering, revision->policy);
 	live_take(&realised->live, revision);

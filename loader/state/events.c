@@ -74,7 +74,7 @@ void events_set_policy(struct events *events, const struct policy *policy)
 	struct rule_name *rules = NULL;
 	size_t nr;
 
-	if (policy_rule_texts(policy, 0, &texts, &nr) == 0)
+	if (policy_rule_texts(policy, 0, NULL, &texts, &nr) == 0)
 		rules = calloc(nr + 1, sizeof(*rules));
 	if (!rules)
 		return;

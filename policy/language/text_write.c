@@ -672,11 +672,10 @@ static int take_rule_text(FILE *out, char *const *line, struct dfw_rule_text *to
 }
 
 int policy_rule_texts(const struct policy *policy, uint32_t generation,
-		      struct dfw_rule_text **texts, size_t *nr)
+		      const struct hash_table *only, struct dfw_rule_text **texts, size_t *nr)
 {
-	struct dfw_rule_text *to = calloc(policy->first->rules.nr + policy->nr_rules +
-						  policy->implied.nr + DFW_DIRECTIONS,
-					  sizeof(*to));
+	const size_t nr_all = policy->first->rules.nr + policy->nr_rules + policy->implied.nr;
+	struct dfw_rule_text *to = calloc((only ? only->nr : nr_all) + DFW_DIRECTIONS, sizeof(*to));
 	_cleanup_free_ char *line = NULL;
 	size_t bytes;
 	/* One stream serves all rules: opening it takes as long as writing a rule. */
@@ -689,12 +688,14 @@ int policy_rule_texts(const struct policy *policy, uint32_t generation,
 
 		for (size_t j = 0; j < tier->rules.nr; j++)
 			for (const struct rule *rule = tier->rules.items[j]; rule && r == 0;
-			     rule = rule->implies, to++) {
+			     rule = rule->implies) {
+				if (only && !hash_table_find(only, &rule->id, sizeof(rule->id)))
+					continue;
 				snprintf(to->name, sizeof(to->name), "%s/%s", tier->name,
 					 rule->name);
 				to->id = rule->id;
 				write_rule(out, rule);
-				r = take_rule_text(out, &line, to);
+				r = take_rule_text(out, &line, to++);
 			}
 	}
 	for (int i = 0; i < DFW_DIRECTIONS && r == 0; i++, to++) {

@@ -66,7 +66,7 @@ static void use_policy(struct policy *policy, bool is_fragment)
 	if (is_fragment)
 		return;
 	policy_set_time(policy, &host_zones, 1800000000, 1800000000);
-	policy_rule_texts(policy, 1, &texts, &nr);
+	policy_rule_texts(policy, 1, NULL, &texts, &nr);
 	policy_notes(policy, &vport, 1, &notes);
 	free(policy_groups_of(policy, &(struct group_query){.vport = &vport}));
 	for (size_t i = 0; policy_nth_rule(policy, i, &rule); i++)

@@ -77,3 +77,19 @@ unused() {
 }
 unused_is() { ctl -j rules --unused "$1" | jq -e "any(.name == \"app/$2\")" >/dev/null; }
 it "rules without recent hits are listed, if they are old enough" unused
+
+# many_rules NUMBER: applies so many rules, each for the VMs with another value of a tag.
+many_rules() {
+    seq "$1" | sed 's/.*/r&: allow in to tag n=& service ssh/' | apply
+}
+pinned_rules() {
+    bpftool -j map dump pinned "$PINS/rules" |
+        jq -r '[.[].formatted.value.name | match("r[0-9]+$").string] | join(" ")'
+}
+pins() { [[ $(pinned_rules) == "$1" ]] || because "the pin lists: $(pinned_rules | cut -c-200)"; }
+pins_all() { ctl vport set vm1 --tag n=2 >/dev/null && many_rules 3 && pins "r1 r2 r3"; }
+it "bpftool lists all rules of a small policy" pins_all
+pins_loaded() { many_rules 10001 && pins r2; }
+it "...and of a large one, those that the host has loaded" pins_loaded
+pins_new() { ctl vport set vm1 --tag n=10001 >/dev/null && pins r10001; }
+it "...also after a VM has got other rules" pins_new
