@@ -280,7 +280,7 @@ static __always_inline __u32 context_gso_segs(context_t *ctx)
 	return ctx->gso_segs;
 }
 
-/* Reads a field of the kernel's skb. Neither this macro nor the three functions that use it may run
+/* Reads a field of the kernel's skb. Neither this macro nor the functions that use it may run
  * if context_infers() is true. They test kernel_is_hidden only for the verifier, which checks each
  * global function on its own. */
 #define SKB_FIELD(ctx, field)                                                                \
@@ -294,10 +294,19 @@ static __always_inline __u32 context_gso_segs(context_t *ctx)
 		value;                                                                       \
 	})
 
+static __always_inline __u32 context_headroom(context_t *ctx)
+{
+	__u64 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
+
+	/* clang 24 would otherwise add a pointer in 32 bits, which the verifier refuses. */
+	barrier_var(headroom);
+	return (__u32)headroom;
+}
+
 /* Returns where checksum offload will write. The frame must have CHECKSUM_PARTIAL. */
 static __always_inline struct checksum_request context_checksum_request(context_t *ctx)
 {
-	const __u32 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
+	const __u32 headroom = context_headroom(ctx);
 
 	return (struct checksum_request){
 		.start = SKB_FIELD(ctx, csum_start) - headroom,
@@ -309,7 +318,7 @@ static __always_inline struct checksum_request context_checksum_request(context_
  * GSO_UDP_TUNNELS. */
 static __always_inline struct tunnel_offsets context_tunnel_offsets(context_t *ctx)
 {
-	const __u32 headroom = SKB_FIELD(ctx, data) - SKB_FIELD(ctx, head);
+	const __u32 headroom = context_headroom(ctx);
 
 	return (struct tunnel_offsets){
 		.outer_transport = SKB_FIELD(ctx, transport_header) - headroom,
