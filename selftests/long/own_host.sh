@@ -140,7 +140,7 @@ decided() {
 }
 it "...or decided by the policy, if the vport has its address" decided
 without_nft() {
-    mkdir "$TMP/bin" &&
+    mkdir "$TMP/bin" && ln -s "$(command -v cat)" "$TMP/bin" &&
         printf '#!/bin/bash\nPATH=%q exec %q "$@"\n' "$TMP/bin" "$DFWD" >"$TMP/bare" &&
         chmod +x "$TMP/bare" && dfwd_end TERM && in_host nft delete table inet "dfw-$ID/host" &&
         DFWD=$TMP/bare dfwd_start && gets 2 &&
