@@ -13,6 +13,11 @@
  * in packets FROM that end. Its `init_tag` is a newer, proposed tag (a collision, 5.2.1, or a
  * restart, 5.2.2), which the cookie exchange confirms. So a stale or forged INIT ACK can propose a
  * tag, but never replace one.
+ *
+ * A path on another NIC of the VM is a flow of that NIC's vport, which has not seen the handshake.
+ * So at a vport with siblings, as in conntrack, a HEARTBEAT opens a flow if the rules allow it. It
+ * proposes its tag, which only the other end's HEARTBEAT ACK confirms. That also gives a path the
+ * tags of a later association on the same ports.
  */
 
 enum sctp_chunk {
@@ -138,12 +143,16 @@ DFW_STEP int sctp_parse(context_t *ctx, struct packet *p)
 	return sctp->nr_chunks ? 0 : DFW_REASON_SCTP_CHUNK;
 }
 
-static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_packet *sctp)
+static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_packet *sctp,
+				      bool has_siblings)
 {
-	if (sctp->lead != SCTP_INIT)
+	if (sctp->lead == SCTP_INIT)
+		dfw_leg_tags(&flow->legs[DFW_REPLY])->init_tag = sctp->init_tag;
+	else if (sctp->lead == SCTP_HEARTBEAT && has_siblings)
+		dfw_leg_tags(&flow->legs[DFW_ORIG])->heartbeat_tag = sctp->tag;
+	else
 		return DFW_REASON_SCTP_NO_FLOW;
 	flow->state = DFW_FLOW_SCTP_INIT;
-	dfw_leg_tags(&flow->legs[DFW_REPLY])->init_tag = sctp->init_tag;
 	return SCTP_PASS;
 }
 
@@ -151,7 +160,7 @@ static __always_inline int sctp_begin(struct dfw_flow *flow, const struct sctp_p
 
 /* Tracks a packet from the end `from`. `again`: it is late enough to be a retransmission. */
 static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_packet *sctp,
-				      __u32 from, bool again)
+				      __u32 from, bool again, bool has_siblings)
 {
 	struct dfw_sctp_tags *s = dfw_leg_tags(&flow->legs[from & 1]);
 	struct dfw_sctp_tags *r = dfw_leg_tags(&flow->legs[!from]);
@@ -197,6 +206,21 @@ static __always_inline int sctp_track(struct dfw_flow *flow, const struct sctp_p
 		if (proposed)
 			s->tag = s->init_tag;
 		if (flow->state == DFW_FLOW_SCTP_INIT || flow->state == DFW_FLOW_SCTP_COOKIE)
+			flow->state = DFW_FLOW_SCTP_ESTABLISHED;
+		return SCTP_PASS;
+	case SCTP_HEARTBEAT:
+		if (right || !has_siblings)
+			break;
+		if (flow->state == DFW_FLOW_SCTP_CLOSED)
+			return SCTP_RESTART;
+		s->heartbeat_tag = sctp->tag;
+		return SCTP_PASS_QUIET;
+	case SCTP_HEARTBEAT_ACK:
+		if (right || !r->heartbeat_tag)
+			break;
+		*s = (struct dfw_sctp_tags){.tag = sctp->tag};
+		*r = (struct dfw_sctp_tags){.tag = r->heartbeat_tag};
+		if (flow->state < DFW_FLOW_SCTP_ESTABLISHED)
 			flow->state = DFW_FLOW_SCTP_ESTABLISHED;
 		return SCTP_PASS;
 	}

@@ -430,7 +430,8 @@ DFW_STEP enum flow_match track(struct packet *p, const struct dfw_vport_config *
 	case PROTOCOL_SCTP:
 		verdict =
 			sctp_track(flow, &p->headers.sctp, from,
-				   (__s64)(p->now_ns - flow->last_seen_ns) >= (__s64)SCTP_AGAIN_NS);
+				   (__s64)(p->now_ns - flow->last_seen_ns) >= (__s64)SCTP_AGAIN_NS,
+				   config->next_sibling);
 		break;
 	case PROTOCOL_UDP:
 		udp_track(flow, from, p->now_ns);
@@ -520,7 +521,7 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config,
 		}
 		break;
 	case PROTOCOL_SCTP:
-		reason = sctp_begin(flow, &p->headers.sctp);
+		reason = sctp_begin(flow, &p->headers.sctp, config->next_sibling);
 		break;
 	case PROTOCOL_UDP:
 		flow->state = DFW_FLOW_UDP_NEW;

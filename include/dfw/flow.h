@@ -154,8 +154,9 @@ struct dfw_leg {
 DFW_ASSERT_SIZE(struct dfw_leg, 32);
 
 struct dfw_sctp_tags {
-	__u32 tag;	/* the tag that this end must send (RFC 9260 8.5) */
-	__u32 init_tag; /* proposed by this end's INIT, not yet confirmed */
+	__u32 tag;	     /* the tag that this end must send (RFC 9260 8.5) */
+	__u32 init_tag;	     /* proposed by this end's INIT, not yet confirmed */
+	__u32 heartbeat_tag; /* an unknown tag in this end's HEARTBEAT, not yet answered */
 } __attribute__((may_alias));
 
 DFW_INLINE struct dfw_sctp_tags *dfw_leg_tags(const struct dfw_leg *leg)

@@ -125,8 +125,7 @@
 	  "look at the sender: no working stack sends this")                                       \
 	X(SCTP_NO_FLOW, sctp_no_flow, "sctp-no-flow",                                              \
 	  "SCTP that opens no association and belongs to none",                                    \
-	  "if this is rare, the association had ended; a path on a VM's second NIC needs "         \
-	  "`stateless` rules in both directions")                                                  \
+	  "no action is needed if this is rare: the association had ended")                        \
 	X(SCTP_TAG, sctp_tag, "sctp-tag", "a wrong SCTP verification tag",                         \
 	  "no action is needed if this is rare; many such drops indicate an attack on the "        \
 	  "association")                                                                           \

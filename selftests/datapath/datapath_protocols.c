@@ -491,6 +491,55 @@ static void test_paths(void)
 	}
 }
 
+/* The handshake is on another NIC, which this vport does not see. */
+static void test_path_of_sibling(void)
+{
+	const bool v6 = false;
+
+	TEST("a HEARTBEAT opens a path only at a vport with siblings, and by the rules")
+	{
+		enforce("some: allow out to 10.1.0.0/16 service sctp\n");
+		host_forget(0);
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(HEARTBEAT)), "sctp-no-flow");
+		vport_config(0, current.generation & 1)->next_sibling = 1;
+		CHECK_TEXT(OUT(&vm, &peer2, 22, 0, CHUNKS(HEARTBEAT)), "default");
+		CHECK_TEXT(IN(&peer, &vm, 11, 0, CHUNKS(HEARTBEAT)), "default");
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(DATA)), "sctp-no-flow");
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(HEARTBEAT)), "passed");
+	}
+	TEST("the path carries data once the other end has answered, and only with its tags")
+	{
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(HEARTBEAT_ACK)), "sctp-tag");
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(DATA)), "sctp-tag");
+		CHECK_TEXT(IN(&peer, &vm, 11, 0, CHUNKS(HEARTBEAT_ACK)), "passed");
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(DATA)), "passed");
+		CHECK_TEXT(IN(&peer, &vm, 11, 0, CHUNKS(DATA)), "passed");
+		CHECK_TEXT(IN(&peer, &vm, 12, 0, CHUNKS(DATA)), "sctp-tag");
+	}
+	TEST("forged packets of one end replace no tag")
+	{
+		CHECK_TEXT(IN(&peer, &vm, 66, 0, CHUNKS(HEARTBEAT)), "passed");
+		CHECK_TEXT(IN(&peer, &vm, 0, 67, CHUNKS(INIT)), "passed");
+		CHECK_TEXT(IN(&peer, &vm, 66, 0, CHUNKS(HEARTBEAT_ACK)), "sctp-tag");
+		CHECK_TEXT(IN(&peer, &vm, 66, 0, CHUNKS(COOKIE_ECHO)), "sctp-tag");
+		CHECK_TEXT(OUT(&vm, &peer, 22, 0, CHUNKS(HEARTBEAT_ACK)), "passed");
+		CHECK_TEXT(IN(&peer, &vm, 66, 0, CHUNKS(ABORT)), "sctp-tag");
+		CHECK_TEXT(IN(&peer, &vm, 11, 0, CHUNKS(DATA)), "passed");
+	}
+	TEST("later associations on the same ports get the path, however the last one has ended")
+	{
+		for (uint32_t tag = 30; tag <= 40; tag += 10) {
+			CHECK_TEXT(OUT(&vm, &peer, tag, 0, CHUNKS(HEARTBEAT)), "passed");
+			CHECK_TEXT(IN(&peer, &vm, tag + 1, 0, CHUNKS(HEARTBEAT_ACK)), "passed");
+			CHECK_TEXT(OUT(&vm, &peer, tag, 0, CHUNKS(DATA)), "passed");
+			CHECK_TEXT(IN(&peer, &vm, 11, 0, CHUNKS(DATA)), "sctp-tag");
+			CHECK_TEXT(IN(&peer, &vm, tag + 1, 0, CHUNKS(ABORT)), "passed");
+		}
+		vport_config(0, current.generation & 1)->next_sibling = 0;
+		host_forget(0);
+	}
+}
+
 /* ---- Expected flows -------------------------------------------------------------------------- */
 
 static const struct side other = {GW_MAC, {10, 1, 0, 7}, {0xfd, 1, [15] = 7}};
@@ -1064,6 +1113,7 @@ int main(void)
 	test_sums();
 	test_sctp();
 	test_paths();
+	test_path_of_sibling();
 	test_tftp();
 	test_ethertypes();
 	test_without_flow();

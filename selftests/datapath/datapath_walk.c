@@ -84,8 +84,9 @@ static bool deliver(const struct side *sender, const struct frame *f)
 	nr_reasons = take_reasons(OWN, direction);
 	if (config_of(OWN)->next_sibling)
 		nr_reasons += take_reasons(SIBLING, direction);
-	/* A host's vport does not count what the host only forwards. */
-	if (action != TC_ACT_UNSPEC || !(config_of(slot)->flags & DFW_VPORT_HOST))
+	/* A host's vport does not count what the host only forwards. OWN may decide for SIBLING. */
+	if (action != TC_ACT_UNSPEC ||
+	    !((config_of(slot)->flags | config_of(OWN)->flags) & DFW_VPORT_HOST))
 		CHECK_GT(nr_reasons, 0);
 	host_skb_drop(&skb);
 	return action == TC_ACT_UNSPEC;
