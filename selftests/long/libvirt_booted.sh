@@ -63,5 +63,5 @@ END
 must "the package installs, and adds its module to the policy" installs
 must "a disk with Debian 13, and the labels of its files" makes_disk
 must "an initramfs that boots it" makes_initramfs
-GUEST_SECONDS=2400 run_guest "$TMP/image" -m 2G -device virtio-rng-pci \
+GUEST_SECONDS=3600 run_guest "$TMP/image" -m 2G -device virtio-rng-pci \
     -drive "file=$TMP/disk,format=raw,if=virtio,cache=unsafe"

@@ -20,7 +20,7 @@ PROGRAMS=(bash bridge ethtool gojq ip mountpoint nft nsenter sysctl tc "$DFWD" "
     "$TMP/probe" "$BUILD/dfw-follow" "$OVS"/ovs*)
 MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb macvtap nft_chain_nat
     nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat nft_reject_inet openvswitch sch_htb
-    cls_basic sch_ingress sch_tbf tun veth vxlan)
+    cls_basic sch_ingress sch_tbf tun veth vrf vxlan)
 # Later kernels have this in nf_tables.
 [[ ${DFW_GUEST_KERNEL:-6.1} != 6.1 ]] || MODULES+=(nft_objref)
 FILES=("$HERE/support/lib.sh:/dfw/selftests/support/lib.sh"

@@ -169,3 +169,62 @@ offline_migration_leaves_vport() {
 }
 it "a guest that was announced elsewhere, stops and starts at home has its vport there" \
     offline_migration_leaves_vport
+
+# ---- a broken hook -------------------------------------------------------------------------------
+
+HOOKS=$TMP/libvirt-a/etc/hooks
+SCRIPT=$TMP/share/dfw/hooks/libvirt
+
+# script_passes_only PATTERN: the script behind the installed hook fails in all other calls
+script_passes_only() {
+    # shellcheck disable=SC2016
+    printf '#!/bin/sh\ncase $2 in %s) exit 0 ;; esac\nexit 1\n' "$1" >"$SCRIPT"
+}
+restart_libvirtd() { kill "${LIBVIRTD[a]}" && wait "${LIBVIRTD[a]}"; libvirtd_starts a; }
+# The command waits until libvirtd has reconnected to the guest.
+web_answers() { saying virsh_on "$1" qemu-monitor-command web --hmp info status && runs "$1" web; }
+
+installs_copy() {
+    mkdir -p "$TMP"/{sbin,share/dfw} && cp "$BUILD/dfw-follow" "$TMP/sbin/" &&
+        cp -r "$ROOT/contrib/hooks" "${SCRIPT%/*}" && rm "$HOOKS/qemu" &&
+        saying "$TMP/sbin/dfw-follow" -i "${HOST_INSTANCE[a]}" libvirt --hook "etc=${HOOKS%/*}" &&
+        script_passes_only none
+}
+must "the hook is installed as by the setup, and its script fails" installs_copy
+
+survives_restart() { restart_libvirtd && web_answers a; }
+it "reconnect: a running guest survives a restart of libvirtd" survives_restart
+
+refuses_start() { not starts a web && grep -q "qemu.d/dfw web $1 begin" "$TMP/out"; }
+stays_saved() {
+    saying virsh_on a managedsave web && script_passes_only 'prepare|start' &&
+        refuses_start restore && script_passes_only 'restore|prepare|start' &&
+        saying virsh_on a start web && web_answers a
+}
+it "restore, started: a saved guest is refused, and runs once the calls before its start pass" \
+    stays_saved
+
+fails_closed() {
+    script_passes_only none && stops a web && refuses_start prepare &&
+        script_passes_only prepare && refuses_start start &&
+        script_passes_only 'prepare|start' && starts a web
+}
+it "stopped, release, prepare, start: a guest can stop, and does not start" fails_closed
+
+runs_on_source() {
+    local passing
+    script_passes_only none && web_migrates a b && web_is_protected_on b || return
+    for passing in none migrate 'migrate|prepare'; do
+        script_passes_only "$passing" && not web_migrates b a &&
+            grep -q 'Hook script execution failed' "$TMP/out" || return
+        FAIL_REASON= # the migration was meant to fail
+        web_answers b || return
+    done
+}
+it "migrate: a guest can leave, and one that is refused runs on where it is" runs_on_source
+
+ends_without_wrapper() {
+    script_passes_only 'prepare|start' && stops b web && starts a web &&
+        cp "$SCRIPT" "$HOOKS/qemu.d/dfw" && restart_libvirtd && until_true 60 not runs a web
+}
+it "control: libvirtd ends the guest if it calls such a script directly" ends_without_wrapper

@@ -54,6 +54,10 @@ END
         "$ROOT/contrib/hooks/libvirt" >"$dir/etc/hooks/qemu"
     chmod +x "$dir/etc/hooks/qemu"
     settings_on "$host"
+    libvirtd_starts "$host"
+}
+libvirtd_starts() {
+    local host=$1 dir=$TMP/libvirt-$1
     # shellcheck disable=SC2016
     background "libvirtd-$host" on "$host" unshare --mount --uts --propagation private bash -c '
         hostname "$2" && mount --bind "$1/run" /run/libvirt &&

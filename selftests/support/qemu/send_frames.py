@@ -3,7 +3,7 @@
 """send_frames.py SENDER N PORT COUNT: sends UDP from 10.77.0.N, and a MAC that ends in N. It
 prints how many frames arrive at the device `wire`.
 
-SENDER is a device, or the process id of a paused QEMU. The frames are then written to its tap, as
+SENDER is a device, or the process id of a QEMU. The frames are then written to its tap, as
 its guest would send them."""
 
 import contextlib
