@@ -455,16 +455,14 @@ static void print_needed_inspector(const struct follow *follow)
 int setup_check(struct follow *follow)
 {
 	_cleanup_dict_ struct string_set printed = {};
-	struct wanted_vport_list vports = {};
+	struct wanted_vport_list vports;
 	int r = follow_complete(follow, follow_read);
 
 	if (r == 0)
 		r = follow_check_refusals(follow);
 	if (r < 0)
 		return r;
-	dict_for_each (object, &follow->objects)
-		list_for_each (vport, &object->given.vports)
-			*list_push(&follow->arena, &vports) = *vport;
+	vports = follow_wanted_vports(follow, &follow->arena);
 	if (follow->reader->check)
 		r = follow->reader->check(follow, follow->state, &vports);
 	if (r < 0)

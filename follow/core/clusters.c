@@ -9,7 +9,8 @@
  *
  * A guest that migrates between clusters is defined in both, perhaps under two numbers, and only
  * its MACs connect the two. Whoever owns a guest can choose a MAC. So the target takes a vport only
- * if the source has marked it as leaving.
+ * if the source has marked it as leaving. The source may keep the guest's configuration, which then
+ * stays locked for good. So a stopped guest takes a vport only while it is new in its cluster.
  */
 #include "common/base/clock.h"
 #include "follow/core/vports.h"
@@ -19,6 +20,7 @@
 #define ARRIVES "in"
 /* The search for other clusters lists all vports, so a settled cluster repeats it only seldom. */
 #define SEARCH_NS (300 * SECOND_NS)
+#define FETCH_NS  (30 * SECOND_NS) /* how long a target may take to notice a stopped guest */
 
 void follow_set_cluster(struct follow *follow, const char *name)
 {
@@ -87,13 +89,45 @@ static bool is_marked(const struct vport_info *vport, const char *how)
 struct vport_info *clusters_find_vport(const struct vport_task *task,
 				       const struct vport_index *index)
 {
-	struct vport_info *vport = dict_get(&index->by_mac, first_mac(&task->nic->wanted.settings));
-	const bool is_expected = task->nic->wanted.migrates || !index->is_remote ||
-				 (task->vport && task->vport->status.held);
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	struct vport_info *vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
+	const bool has_begun = !index->is_remote || (task->vport && task->vport->status.held);
 
-	if (is_expected && is_marked(vport, LEAVES) && existing_is_foreign(index, vport))
+	if (!is_marked(vport, LEAVES) || !existing_is_foreign(index, vport))
+		return NULL;
+	if (has_begun || (wanted->migrates && task->runs))
+		return vport;
+	if (wanted->may_have_migrated && !vport->status.attached)
 		return vport;
 	return NULL;
+}
+
+const struct vport_info *clusters_find_unmarked(const struct vport_task *task)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct vport_index *elsewhere;
+	const struct vport_info *vport;
+
+	if (!wanted->migrates)
+		return NULL;
+	elsewhere = vports_elsewhere(task->pass);
+	vport = dict_get(&elsewhere->by_mac, first_mac(&wanted->settings));
+	if (vport && vport->status.attached && existing_is_foreign(elsewhere, vport))
+		return vport;
+	return NULL;
+}
+
+bool clusters_keep_for_target(struct vport_pass *pass, const struct vport_info *vport)
+{
+	struct follow *follow = pass->follow;
+	uint64_t *until_ns;
+
+	if (!is_marked(vport, LEAVES) || follow->leaves || follow->once)
+		return false;
+	until_ns = dict_ensure(&follow->vports.kept_for_target, vport->name, free);
+	if (!*until_ns)
+		*until_ns = monotonic_ns() + FETCH_NS;
+	return monotonic_ns() < *until_ns;
 }
 
 bool clusters_guest_arrives(const struct vport_task *task)

@@ -62,6 +62,8 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                     \
 	F(boolean, migrates, VIEWER, "it is defined here, and either leaves or arrives",          \
 	  .omit_empty = true)                                                                     \
+	F(boolean, may_have_migrated, VIEWER, "it is new here, perhaps from another cluster",     \
+	  .omit_empty = true)                                                                     \
 	F(boolean, never_adopts, VIEWER, "not even when it arrives", .omit_empty = true)          \
 	F(boolean, in_launcher, VIEWER, "a VM's, in a pod: see launchers.c", .omit_empty = true)  \
 	F(optional_string, standby_for, VIEWER, "the id of the VM's NIC that may get its device", \
@@ -229,6 +231,9 @@ void follow_limit_nics(struct follow *follow, size_t max);
  * that has started without dfw. The guards then stay while no object lists any, and a new guard
  * exempts the devices that are already without a vport, for as long as they exist. */
 void follow_infer_guards(struct follow *follow);
+
+/* Lists the vports of all objects. They are valid until an object changes. */
+struct wanted_vport_list follow_wanted_vports(const struct follow *follow, struct arena *arena);
 
 /* Stores a copy of an object, replacing any of that name. Pass NULL if the object cannot be read:
  * its previous version then stays, with a warning, and its vports are quarantined. */

@@ -160,6 +160,8 @@ struct vports_state {
 	struct string_set prepared; /* in a hook: the names of those that have come */
 	/* By NIC id: until when `status` reports that it has arrived without its vport. */
 	DICT_OF(uint64_t) losses;
+	/* By name of a vport whose guest has left the cluster: until when it can be fetched. */
+	DICT_OF(uint64_t) kept_for_target;
 };
 
 struct guards_state {

@@ -481,16 +481,29 @@ static bool has_left(const struct vport_task *task)
 
 /* A stopped guest that migrates here from another cluster has another id here. Its record and its
  * quarantine come along only with its vport. */
-static int fetch_stopped_vport(struct vport_task *task)
+static const struct vport_info *find_stopped_arrival(const struct vport_task *task)
 {
-	const struct vport_info *remote = NULL;
+	const struct wanted_vport *wanted = &task->nic->wanted;
 
-	if (task->nic->wanted.migrates)
-		remote = clusters_find_vport(task, vports_elsewhere(task->pass));
-	task->pass->follow->vports.awaits_other_host |= task->nic->wanted.migrates;
-	if (!remote || remote->status.attached)
-		return VPORT_NOT_NEEDED;
-	return fetch_vport(task, remote);
+	if (task->runs || !wanted->may_have_migrated)
+		return NULL;
+	task->pass->follow->vports.awaits_other_host |= wanted->migrates;
+	return clusters_find_vport(task, vports_elsewhere(task->pass));
+}
+
+/* A vport of its own would keep an arriving guest from getting the source's later. Returns 0, or
+ * fail() if its device can stay blocked until the source has marked that one. */
+static int await_source(const struct vport_task *task)
+{
+	const struct vport_info *source = clusters_find_unmarked(task);
+	struct follow *follow = task->pass->follow;
+
+	if (!source || !device_is_guarded(follow, task->nic->wanted.settings.dev))
+		return 0;
+	follow->vports.awaits_other_host = true;
+	return fail(-EBUSY,
+		    "mac %s belongs to vport %s, which host %s does not report as migrating",
+		    existing_mac(source), source->name, source->status.host);
 }
 
 static int provide_vport(struct vport_task *task)
@@ -498,11 +511,14 @@ static int provide_vport(struct vport_task *task)
 	struct follow *follow = task->pass->follow;
 	const struct wanted_vport *wanted = &task->nic->wanted;
 	const bool is_host = filters_host(&wanted->settings);
-	const struct vport_info *remote;
+	const struct vport_info *remote = find_stopped_arrival(task);
 	bool migrates_live;
+	int r;
 
+	if (remote)
+		return fetch_vport(task, remote);
 	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
-		return fetch_stopped_vport(task);
+		return VPORT_NOT_NEEDED;
 	if (has_left(task))
 		return VPORT_NOT_NEEDED;
 	/* Filter the host's own traffic only once its rules are active, to avoid a lockout. */
@@ -513,6 +529,9 @@ static int provide_vport(struct vport_task *task)
 		return VPORT_NOT_NEEDED;
 	if (!remote && !task->replaces && follow->hook_only && follow->only_existing)
 		return fail(-ENOENT, "it has no vport: `dfwctl vport add` makes one");
+	r = remote ? 0 : await_source(task);
+	if (r < 0)
+		return r;
 
 	/* A host without capacity must not take the vport of a guest that still runs on the source
 	 * host. */
@@ -520,8 +539,7 @@ static int provide_vport(struct vport_task *task)
 	if ((!task->runs || migrates_live) && !reserve_rule_sets(task))
 		return fail(-ENOSPC, "it has no vport yet: " HOST_IS_FULL, follow->vports.max_nics);
 	if (migrates_live && !follow->runs_anyway) {
-		const int r = arrival_begin(task, remote);
-
+		r = arrival_begin(task, remote);
 		if (r == 0)
 			return VPORT_NOT_NEEDED;
 		if (r == -ESTALE || r == -EBUSY)

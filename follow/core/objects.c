@@ -294,6 +294,16 @@ void follow_sweep(struct follow *follow)
 	}
 }
 
+struct wanted_vport_list follow_wanted_vports(const struct follow *follow, struct arena *arena)
+{
+	struct wanted_vport_list vports = {};
+
+	dict_for_each (object, &follow->objects)
+		list_for_each (vport, &object->given.vports)
+			*list_push(arena, &vports) = *vport;
+	return vports;
+}
+
 /* ---- Warnings -------------------------------------------------------------------------------- */
 
 struct warning_collector {

@@ -409,6 +409,7 @@ void follow_free(struct follow *follow)
 	dict_clear(&follow->vports.last_macs);
 	dict_clear(&follow->vports.losses);
 	dict_clear(&follow->vports.expected);
+	dict_clear(&follow->vports.kept_for_target);
 	dict_clear(&follow->vports.prepared);
 	counted_unref(follow->round.report);
 	counted_unref(follow->tiers.quota);

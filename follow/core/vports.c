@@ -142,6 +142,8 @@ static bool may_delete(struct vport_pass *pass, const struct vport_info *vport, 
 		return false;
 	if (pass->follow->host && dict_has(&pass->departed, id))
 		return false;
+	if (clusters_keep_for_target(pass, vport))
+		return false;
 	/* Its migration has failed, and it must not take the vport from the source later. */
 	if (vport->status.held && !vport->status.attached && pass->follow->reader->knows_devices &&
 	    existing_is_pulled(pass->follow, vport))
@@ -306,6 +308,9 @@ static int reconcile_from_list(struct vport_pass *pass)
 	dict_for_each_key (id, &follow->vports.losses)
 		if (!dict_has(&pass->nics, id))
 			dict_remove(&follow->vports.losses, id);
+	dict_for_each_key (name, &follow->vports.kept_for_target)
+		if (!dict_has(&pass->here->by_name, name))
+			dict_remove(&follow->vports.kept_for_target, name);
 	follow->vports.awaits_other_host = false;
 	follow->vports.awaits_guest = false;
 	follow->vports.omits_labels = false;

@@ -132,6 +132,11 @@ struct vport_info *clusters_find_vport(const struct vport_task *task,
 				       const struct vport_index *index);
 /* Whether a guest that is defined here is only arriving. task->vport must be set. */
 bool clusters_guest_arrives(const struct vport_task *task);
+/* Returns the vport of another cluster that has an arriving guest's MAC, and is in use. Its host
+ * may not have marked it as leaving yet. Returns NULL if there is none. */
+const struct vport_info *clusters_find_unmarked(const struct vport_task *task);
+/* Whether a vport without a NIC must stay for a while, since another cluster may yet fetch it. */
+bool clusters_keep_for_target(struct vport_pass *pass, const struct vport_info *vport);
 /* Deletes the vport of a guest that has left for another cluster, if it has this NIC's device. */
 void clusters_free_device(const struct vport_task *task);
 

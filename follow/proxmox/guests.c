@@ -448,6 +448,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	if (streq(guest->node, cluster->node)) {
 		vport.place = GUEST_DEFINED_HERE;
 		vport.migrates = streq(setting(reader, "lock"), "migrate");
+		vport.may_have_migrated = guest->is_new;
 	}
 	if (!cluster->rules && !cluster->only_ipam && streq(cluster->profile, DEFAULT_PROFILE))
 		warn_of_dynamic_addresses(reader, nic, net, vport.settings.ips);

@@ -67,6 +67,12 @@ static bool is_link_local(const char *address)
 	return strncmp(address, "fe80:", 5) == 0;
 }
 
+/* Whether the device is in a VRF, the only master that leaves it its own packets. */
+static bool is_in_vrf(const struct link_event *link)
+{
+	return link->master && link->on == LINK_ALONE;
+}
+
 static struct pve_address describe_address(struct arena *arena, const struct ifaddrs *entry,
 					   const char *text)
 {
@@ -77,7 +83,9 @@ static struct pve_address describe_address(struct arena *arena, const struct ifa
 	};
 	const char *default_route = arena_printf(arena, "\n%s\t00000000\t", own.dev);
 	const char *sysctl = "/proc/sys/net/ipv6/conf/all/forwarding";
+	struct link_event link;
 
+	own.in_vrf = links_find(own.dev, &link) == 0 && is_in_vrf(&link);
 	if (!strchr(text, ':'))
 		sysctl = arena_printf(arena, "/proc/sys/net/ipv4/conf/%s/forwarding", own.dev);
 	own.forwards = !is_link_local(text) && proc_has(sysctl, "1");
@@ -109,12 +117,6 @@ int pve_own_addresses(struct arena *arena, struct pve_address_list *addresses)
 	}
 	freeifaddrs(all);
 	return 0;
-}
-
-/* Whether the device is in a VRF, the only master that leaves it its own packets. */
-static bool is_in_vrf(const struct link_event *link)
-{
-	return link->master && link->on == LINK_ALONE;
 }
 
 static void hash_port(const struct link_event *link, void *data)

@@ -37,6 +37,7 @@ enum pve_list {
 	F(string, dev, VIEWER, "its device")                                                \
 	F(string, address, VIEWER, "the address")                                           \
 	F(u32, bits, VIEWER, "the length of its prefix")                                    \
+	F(boolean, in_vrf, VIEWER, "the device is in a VRF")                                \
 	F(boolean, forwards, VIEWER, "the host forwards packets there")                     \
 	F(boolean, routes, VIEWER, "it forwards, and knows no other router on that device") \
 	F(u32, route_bits, VIEWER, "see pve_route_bits(); 32 without a route, and 0 if unknown")
@@ -44,8 +45,10 @@ RECORD_DECLARE(pve_address, PVE_ADDRESS_FIELDS);
 
 /* The software-defined networks. */
 struct pve_sdn {
-	DICT_OF(const char) networks; /* by VNet: the name by which rules select it */
-	struct string_set separate;   /* the zones that have an address space of their own */
+	DICT_OF(const char) networks;	/* by VNet: the name by which rules select it */
+	struct string_set separate;	/* the zones that have an address space of their own */
+	struct string_list with_copies; /* further ones, by pve_find_copies() */
+	struct string_set unrouted;	/* the zones that the node connects to no other network */
 	struct string_list warnings; /* about zones that are separate against the operator's will */
 	struct string_lists subnets; /* by VNet */
 	struct string_lists routed_subnets; /* those of them that have a gateway */
@@ -91,6 +94,7 @@ struct pve_guest {
 	const char *id;
 	const char *node;
 	bool container;
+	bool is_new; /* it has been created under a lock, and not changed since */
 	const char *configuration;
 	const char *rules;   /* the text of its VMID.fw; NULL if that file is too long */
 	const char *network; /* the management network of the guest's node */
@@ -113,8 +117,22 @@ struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pe
 void pve_sdn_keep_scopes(struct arena *arena, struct pve_sdn *sdn, const struct string_map *groups);
 /* Returns the network of a NIC on this bridge, or NULL if the bridge is not a VNet. */
 const char *pve_vnet_network(struct arena *arena, const struct pve_sdn *sdn, const char *bridge);
+/* Returns the zone of such a network, or NULL if `network` is NULL. */
+const char *pve_network_zone(struct arena *arena, const char *network);
 struct follow_object *pve_guest_object(struct arena *arena, const struct pve_cluster *cluster,
 				       const struct pve_guest *guest);
+
+/* ---- copies.c -------------------------------------------------------------------------------- */
+
+#define PVE_COPIES_FIELDS(F)                                                           \
+	F(string_list, zones, VIEWER, "those that need an address space of their own") \
+	F(string_list, warnings, VIEWER, "one for each zone with the address of a guest elsewhere")
+RECORD_DECLARE(pve_copies, PVE_COPIES_FIELDS);
+
+/* Compares the addresses of all guests' NICs. A guest's owner chooses them, so they make a zone
+ * separate only with `trusts_owners`. */
+struct pve_copies pve_find_copies(struct arena *arena, const struct pve_sdn *sdn,
+				  const struct wanted_vport_list *nics, bool trusts_owners);
 
 /* ---- tags.c ---------------------------------------------------------------------------------- */
 

@@ -37,6 +37,13 @@ static const char *const pve_patterns[] = {".members",
 					   "datacenter.cfg",
 					   "user.cfg"};
 
+/* A guest's configuration in the last pass. */
+struct known_guest {
+	unsigned long version;
+	bool is_locked;
+	bool is_new;
+};
+
 struct pve {
 	struct follow *follow;
 	struct arena arena;
@@ -55,8 +62,13 @@ struct pve {
 	struct arena scopes_arena;
 	struct string_map scoped_groups; /* as dfwd has last reported them */
 	unsigned long scopes_version;
-	const char *only; /* for a hook: the id of the one guest that is wanted */
+	struct arena copies_arena;
+	struct pve_copies copies;
+	bool has_new_copies; /* the last pass has changed them */
+	const char *only;    /* for a hook: the id of the one guest that is wanted */
 	bool found;
+	DICT_OF(struct known_guest) known_guests; /* by id */
+	bool knows_guests;			  /* a pass has ended */
 	bool has_deferred; /* the last pass has left a guest for the next one */
 };
 
@@ -136,8 +148,10 @@ static void pve_close(void *state)
 	struct pve *pve = state;
 
 	platform_files_free(&pve->files);
+	dict_clear(&pve->known_guests);
 	arena_free(&pve->addresses_arena);
 	arena_free(&pve->scopes_arena);
+	arena_free(&pve->copies_arena);
 	arena_free(&pve->arena);
 	free(pve);
 }
@@ -237,7 +251,9 @@ static const struct pve_sdn *read_sdn(struct pass *pass)
 
 	pve->has_zones = dict_size(&sdn->networks) > 0;
 	pve_sdn_keep_scopes(&pass->scratch.arena, sdn, &pve->scoped_groups);
-	pass->version = import_text(&pass->scratch, "%s %lu", pass->version, pve->scopes_version);
+	sdn->with_copies = pve->copies.zones;
+	pass->version = import_text(&pass->scratch, "%s %lu %s", pass->version, pve->scopes_version,
+				    strings_joined(&pass->scratch.arena, &sdn->with_copies, ","));
 	return sdn;
 }
 
@@ -407,6 +423,40 @@ static const struct follow_object *in_pool(struct arena *arena, const struct fol
 	return object;
 }
 
+/* A guest from another cluster has the lock "create" while its disks are copied. If it is stopped,
+ * it then has its NICs and the lock "migrate" only for a moment, which a pass may miss. So it
+ * counts as new until the first change after the lock has gone. */
+static bool guest_is_new(struct pass *pass, const char *id,
+			 const struct platform_file *configuration)
+{
+	struct pve *pve = pass->pve;
+	const bool was_known = dict_has(&pve->known_guests, id);
+	struct known_guest *known = dict_ensure(&pve->known_guests, id, free);
+	const char *lock;
+
+	if (was_known && known->version == configuration->version)
+		return known->is_new;
+	lock = proxmox_setting(&pass->scratch, string_or(configuration->text, ""), "lock");
+	if (!was_known)
+		known->is_new =
+			streq(lock, "create") || (streq(lock, "migrate") && pve->knows_guests);
+	else if (!known->is_locked)
+		known->is_new = false;
+	known->is_locked = lock != NULL;
+	known->version = configuration->version;
+	return known->is_new;
+}
+
+static void forget_deleted_guests(struct pass *pass)
+{
+	struct pve *pve = pass->pve;
+
+	dict_for_each_key (id, &pve->known_guests)
+		if (!dict_has(&pass->guests, id))
+			dict_remove(&pve->known_guests, id);
+	pve->knows_guests = true;
+}
+
 static void put_guest(struct pass *pass, struct pve_guest guest,
 		      const struct platform_file *configuration)
 {
@@ -429,6 +479,7 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	if (!string_set_add(&pass->guests, guest.id) && configuration->held_until_ns)
 		return;
 	pass->pve->found = true;
+	guest.is_new = guest_is_new(pass, guest.id, configuration);
 	if (owners) {
 		guest.owners = *owners;
 		version = arena_printf(&arena, "%s %s", version, *owners);
@@ -582,10 +633,31 @@ static void put_address_warning(struct pass *pass)
 
 static void put_zone_warnings(struct pass *pass)
 {
-	const struct follow_object object = {.warnings = pass->cluster.sdn->warnings};
+	struct follow_object object = {};
 
+	strings_extend(&pass->scratch.arena, &object.warnings, &pass->cluster.sdn->warnings);
+	strings_extend(&pass->scratch.arena, &object.warnings, &pass->pve->copies.warnings);
 	if (object.warnings.nr)
 		follow_put(pass->pve->follow, "sdn", &object);
+}
+
+/* Call it last in a pass, since it needs the objects of all guests. */
+static void update_copies(struct pass *pass)
+{
+	struct pve *pve = pass->pve;
+	struct arena *arena = &pass->scratch.arena;
+	const char *addresses = follow_setting(pve->follow, "addresses", NULL);
+	const bool trusts_owners = !pass->has_tenants || streq(addresses, "all");
+	struct pve_copies now = {};
+
+	if (pve->has_zones) {
+		const struct wanted_vport_list nics = follow_wanted_vports(pve->follow, arena);
+
+		now = pve_find_copies(arena, pass->cluster.sdn, &nics, trusts_owners);
+	}
+	pve->has_new_copies = !record_equal(pve_copies, &now, &pve->copies);
+	arena_free(&pve->copies_arena);
+	record_copy(pve_copies, &pve->copies_arena, &pve->copies, &now);
 }
 
 static int put_objects(struct pve *pve)
@@ -615,6 +687,8 @@ static int put_objects(struct pve *pve)
 	put_address_warning(&pass);
 	put_zone_warnings(&pass);
 	follow_sweep(pve->follow);
+	forget_deleted_guests(&pass);
+	update_copies(&pass);
 	return 0;
 }
 
@@ -668,6 +742,8 @@ static int update_objects(struct pve *pve)
 
 	pve->has_deferred = false;
 	r = put_objects(pve);
+	if (r == 0 && pve->has_new_copies)
+		r = put_objects(pve);
 	pve->files.changed = r < 0 || pve->has_deferred;
 	return r;
 }

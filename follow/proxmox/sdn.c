@@ -8,8 +8,9 @@
 /* The configuration of a zone, a VNet or a subnet. */
 struct section {
 	const char *type;
-	const char *zone; /* for a VNet: the zone that it belongs to */
-	const char *vnet; /* for a subnet: the VNet that it belongs to */
+	bool has_exit_nodes; /* for an EVPN zone */
+	const char *zone;    /* for a VNet: the zone that it belongs to */
+	const char *vnet;    /* for a subnet: the VNet that it belongs to */
 	const char *gateway;
 	struct string_list dhcp_ranges;
 };
@@ -72,6 +73,7 @@ static void read_running(struct arena *arena, const json_t *config, struct secti
 		struct section *section = dict_ensure(sections, id, free);
 
 		section->type = json_text(given, "type");
+		section->has_exit_nodes = json_object_get(given, "exitnodes") != NULL;
 		section->zone = json_text(given, "zone");
 		section->vnet = json_text(given, "vnet");
 		section->gateway = json_text(given, "gateway");
@@ -185,16 +187,34 @@ static void separate_overlapping_zones(struct sdn_reader *reader)
 			strings_joined(reader->arena, &zones, ", "));
 }
 
+/* Such a zone is part of the physical network, and may well be the VLAN that the node is in. */
+static bool is_vlan(const struct section *zone)
+{
+	return zone && word_listed("vlan qinq", zone->type);
+}
+
+/* A zone is routed if it has exit nodes, or if the node has an address in it outside of a VRF. */
+static void find_unrouted_zones(struct sdn_reader *reader, const struct pve_address_list *addresses)
+{
+	dict_for_each (zone, &reader->zones)
+		if (!is_vlan(zone) && !zone->has_exit_nodes)
+			string_set_add(&reader->sdn->unrouted, dict_key(zone));
+	list_for_each (own, addresses) {
+		const struct section *vnet = dict_get(&reader->vnets, own->dev);
+
+		if (vnet && !own->in_vrf)
+			dict_remove(&reader->sdn->unrouted, vnet->zone);
+	}
+}
+
 /* Returns the node's address that a zone's subnet has, although it is on no VNet; or NULL. */
 static const struct pve_address *find_clash(const struct sdn_reader *reader,
 					    const struct zone_subnet *subnet,
 					    const struct pve_address_list *addresses)
 {
-	const struct section *zone = dict_get(&reader->zones, subnet->zone);
 	struct dfw_addr address;
 
-	/* Such a zone may well be the VLAN that the node is in. */
-	if (zone && word_listed("vlan qinq", zone->type))
+	if (is_vlan(dict_get(&reader->zones, subnet->zone)))
 		return NULL;
 	list_for_each (own, addresses)
 		if (!dict_has(&reader->vnets, own->dev) &&
@@ -215,9 +235,8 @@ static void separate_copies(struct sdn_reader *reader, const struct pve_address_
 			*list_push(reader->arena, &reader->sdn->warnings) = arena_printf(
 				reader->arena,
 				"a subnet of zone %s overlaps that of %s, so the zone is an "
-				"address "
-				"space of its own, and rules by tag end at its border: name it in "
-				"separate-zones=",
+				"address space of its own, and rules by tag end at its border: "
+				"name it in separate-zones=",
 				subnet->zone, own->dev);
 	}
 }
@@ -259,9 +278,18 @@ const char *pve_vnet_network(struct arena *arena, const struct pve_sdn *sdn, con
 	if (!network)
 		return NULL;
 	zone = zone_of(arena, network);
-	if (dict_has(&sdn->separate, zone))
+	if (dict_has(&sdn->separate, zone) || string_list_has(&sdn->with_copies, zone))
 		return network;
 	return arena_printf(arena, POLICY_DEFAULT_NETWORK "/%s:%s", zone, bridge);
+}
+
+const char *pve_network_zone(struct arena *arena, const char *network)
+{
+	if (!network)
+		return NULL;
+	if (strchr(network, ':') && begins_with(network, POLICY_DEFAULT_NETWORK "/"))
+		network += strlen(POLICY_DEFAULT_NETWORK "/");
+	return arena_copy(arena, network, strcspn(network, "/:"));
 }
 
 static void add_assignment(struct sdn_reader *reader, const char *address, const json_t *entry)
@@ -317,6 +345,7 @@ struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pe
 
 	arena_on_free(arena, dict_clear, &sdn->networks);
 	arena_on_free(arena, dict_clear, &sdn->separate);
+	arena_on_free(arena, dict_clear, &sdn->unrouted);
 	arena_on_free(arena, dict_clear, &sdn->subnets);
 	arena_on_free(arena, dict_clear, &sdn->routed_subnets);
 	arena_on_free(arena, dict_clear, &sdn->gateways);
@@ -338,6 +367,7 @@ struct pve_sdn *pve_sdn(struct arena *arena, const char *running, const char *pe
 		separate_overlapping_zones(&reader);
 	if (config)
 		separate_copies(&reader, own);
+	find_unrouted_zones(&reader, own);
 	read_ipam(&reader, ipam);
 	sdn->sets = print_sets(&reader);
 	dict_clear(&reader.zones);

@@ -403,9 +403,9 @@ static void check_random_node(void)
 {
 	const bool in_cluster = world_below(2), routes = world_below(2), tagged = world_below(2);
 	const bool enabled = world_below(4), is_own = world_below(2);
-	struct pve_address addresses[] = {{"vmbr0", "198.18.0.1", 24, false, false, 0},
-					  {"vmbr0", "fd00::1", 64, false, false, 0},
-					  {"vmbr0.7", "198.19.0.1", 16, routes, routes, 0}};
+	struct pve_address addresses[] = {{"vmbr0", "198.18.0.1", 24, false, false, false, 0},
+					  {"vmbr0", "fd00::1", 64, false, false, false, 0},
+					  {"vmbr0.7", "198.19.0.1", 16, false, routes, routes, 0}};
 	const struct pve_cluster cluster = {
 		.node = "a",
 		.rules = text("[OPTIONS]\nenable: %d\n", enabled),

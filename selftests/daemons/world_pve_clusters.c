@@ -24,6 +24,8 @@ struct guest {
 	int cluster, id;
 	uint16_t port; /* the one that its own rules open */
 	uint32_t tap;
+	bool has_second_nic;
+	uint32_t second_tap;
 };
 
 /* ---- The platform ---------------------------------------------------------------------------- */
@@ -41,13 +43,17 @@ static const char *path_of(const struct guest *guest)
 
 static void configure(const struct guest *guest, bool is_locked)
 {
+	const char *second = "";
+
+	if (guest->has_second_nic)
+		second = text("net1: virtio=02:00:00:00:78:%02x,bridge=br0\n", guest->number);
 	CHECK(writes(
 		pve_path(guest->cluster, text("firewall/%d.fw", guest->id)),
 		text("[OPTIONS]\nenable: 1\n[RULES]\nIN ACCEPT -p tcp -dport %d\n", guest->port)));
 	CHECK(writes(path_of(guest),
 		     text("name: %1$s\ntags: name-%1$s\nipconfig0: ip=10.77.0.%2$d/24\n%3$s"
-			  "net0: virtio=02:00:00:00:77:%2$02x,bridge=br0,firewall=1\n",
-			  guest->name, guest->number, is_locked ? "lock: migrate\n" : "")));
+			  "net0: virtio=02:00:00:00:77:%2$02x,bridge=br0,firewall=1\n%4$s",
+			  guest->name, guest->number, is_locked ? "lock: migrate\n" : "", second)));
 	poll(NULL, 0, ROUND_MS);
 }
 
@@ -55,6 +61,8 @@ static void plug(struct guest *guest)
 {
 	on(guest->cluster);
 	guest->tap = kernel_add_device(text("tap%di0", guest->id));
+	if (guest->has_second_nic)
+		guest->second_tap = kernel_add_device(text("tap%di1", guest->id));
 	poll(NULL, 0, ROUND_MS);
 }
 
@@ -63,7 +71,9 @@ static void unplug_guest(struct guest *guest)
 	on(guest->cluster);
 	if (guest->tap)
 		kernel_remove_device(guest->tap);
-	guest->tap = 0;
+	if (guest->second_tap)
+		kernel_remove_device(guest->second_tap);
+	guest->tap = guest->second_tap = 0;
 }
 
 static void start(struct guest *guest)
@@ -120,7 +130,7 @@ static bool passes_segment(const struct guest *guest, struct conversation *c, bo
 					       .window = 1000,
 					       .bytes = bytes});
 	frame_done(&frame);
-	if (!device_passes(guest->tap, to_vm, &frame))
+	if (!kernel_lets_speak(guest->tap) || !device_passes(guest->tap, to_vm, &frame))
 		return false;
 	c->sent[to_vm] += bytes + !!(flags & TH_SYN);
 	return true;
@@ -168,8 +178,10 @@ static bool adopts(const struct guest *guest)
 	return passes_segment(guest, &unknown, true, TH_ACK, 10);
 }
 
-/* `connection` is NULL for a guest that is stopped. */
-static void migrate(struct guest *guest, int cluster, int id, struct conversation *connection)
+/* `connection` is NULL for a guest that is stopped. Returns what the source keeps of the guest
+ * without --delete: its configuration, which stays locked. */
+static struct guest migrate_and_keep(struct guest *guest, int cluster, int id,
+				     struct conversation *connection)
 {
 	struct guest source = *guest;
 
@@ -186,6 +198,13 @@ static void migrate(struct guest *guest, int cluster, int id, struct conversatio
 	unplug_guest(&source);
 	poll(NULL, 0, ROUND_MS);
 	configure(guest, false);
+	return source;
+}
+
+static void migrate(struct guest *guest, int cluster, int id, struct conversation *connection)
+{
+	struct guest source = migrate_and_keep(guest, cluster, id, connection);
+
 	destroy(&source);
 }
 
@@ -197,7 +216,8 @@ static bool is_calm(void)
 
 /* ---- The cases ------------------------------------------------------------------------------- */
 
-static struct guest ant = {"ant", 11, EAST, 101, 7001, 0}, bee = {"bee", 12, WEST, 101, 7002, 0};
+static struct guest ant = {"ant", 11, EAST, 101, 7001, .tap = 0},
+		    bee = {"bee", 12, WEST, 101, 7002, .tap = 0};
 
 static void test_namesakes(void)
 {
@@ -231,7 +251,7 @@ static void test_namesakes(void)
 	}
 	TEST("a cluster that has had plain ids keeps its records and quarantines with the new ones")
 	{
-		struct guest cat = {"cat", 13, NORTH, 103, 7003, 0};
+		struct guest cat = {"cat", 13, NORTH, 103, 7003, .tap = 0};
 
 		follow_cluster(NORTH);
 		start(&cat);
@@ -274,7 +294,7 @@ static void test_migrations(void)
 	}
 	TEST("a guest that arrives with the MAC of one that does not leave takes nothing from it")
 	{
-		struct guest thief = {"thief", ant.number, WEST, 300, 7005, 0};
+		struct guest thief = {"thief", ant.number, WEST, 300, 7005, .tap = 0};
 
 		configure(&thief, true);
 		plug(&thief);
@@ -284,7 +304,7 @@ static void test_migrations(void)
 	}
 	TEST("a new guest gets the number that a migrated one has had")
 	{
-		struct guest next = {"next", 14, EAST, 101, 7006, 0};
+		struct guest next = {"next", 14, EAST, 101, 7006, .tap = 0};
 
 		migrate(&ant, NORTH, 101, &connection);
 		start(&next);
@@ -307,7 +327,7 @@ static void test_migrations(void)
 	}
 	TEST("the connections of a guest from outside are adopted, unlike those of one that boots")
 	{
-		struct guest far = {"far", 15, EAST, 400, 7007, 0};
+		struct guest far = {"far", 15, EAST, 400, 7007, .tap = 0};
 		struct conversation old = {
 			.vm = far.number, .peer = STRANGER, .vm_port = far.port, .sent = {7, 9}};
 
@@ -316,6 +336,146 @@ static void test_migrations(void)
 		CHECK(talks(&far, &old));
 		configure(&far, false);
 		CHECK(talks(&far, &old) && !serves(&far, 7001) && !adopts(&bee));
+	}
+}
+
+static void test_mishaps(void)
+{
+	struct guest fox = {"fox", 16, EAST, 500, 7008, .tap = 0}, copy = {};
+	struct conversation connection = {};
+
+	TEST("a migration that is cancelled leaves the guest its id, record and connection")
+	{
+		start(&fox);
+		CHECK(does("vport set fox --tag +own=yes"));
+		connection = connect_to(&fox);
+		copy = (struct guest){"fox", fox.number, WEST, 501, fox.port, .tap = 0};
+		configure(&fox, true);
+		configure(&copy, true);
+		plug(&copy);
+		destroy(&copy);
+		configure(&fox, false);
+		CHECK(talks(&fox, &connection));
+		CHECK(shows("-j vm show fox", "{'id':'proxmox/500','tags':{'own':'yes'}}"));
+		CHECK(is_calm());
+	}
+	TEST("the source may keep its locked configuration")
+	{
+		copy = migrate_and_keep(&fox, WEST, 501, &connection);
+		poll(NULL, 0, 120000);
+		CHECK(talks(&fox, &connection));
+		CHECK(shows("-j vm show fox", "{'id':'proxmox/west/501','tags':{'own':'yes'}}"));
+		CHECK(is_calm());
+	}
+	TEST("that copy does not take the vport when the stopped guest is locked again")
+	{
+		unplug_guest(&fox);
+		configure(&fox, true);
+		poll(NULL, 0, 10 * ROUND_MS);
+		start(&fox);
+		CHECK(shows("-j vm show fox", "{'id':'proxmox/west/501','tags':{'own':'yes'}}"));
+		connection = connect_to(&fox);
+		CHECK(is_calm());
+	}
+	TEST("nor does it when it is unlocked, or destroyed")
+	{
+		configure(&copy, false);
+		poll(NULL, 0, 10 * ROUND_MS);
+		CHECK(talks(&fox, &connection));
+		destroy(&copy);
+		CHECK(talks(&fox, &connection));
+		CHECK(shows("-j vm show fox", "{'id':'proxmox/west/501','tags':{'own':'yes'}}"));
+		CHECK(is_calm());
+	}
+	TEST("the target waits for a source whose follower sees the lock late")
+	{
+		copy = fox;
+		fox.cluster = NORTH;
+		fox.id = 502;
+		configure(&fox, true);
+		plug(&fox);
+		configure(&copy, true);
+		poll(NULL, 0, 5 * ROUND_MS);
+		CHECK(talks(&copy, &connection) && talks(&fox, &connection));
+		destroy(&copy);
+		configure(&fox, false);
+		CHECK(shows("-j vm show fox", "{'id':'proxmox/north/502','tags':{'own':'yes'}}"));
+		CHECK(is_calm());
+	}
+	TEST("a running guest stays in quarantine throughout, until that is ended once")
+	{
+		CHECK(does("quarantine fox"));
+		copy = fox;
+		fox.cluster = EAST;
+		fox.id = 503;
+		configure(&copy, true);
+		configure(&fox, true);
+		plug(&fox);
+		CHECK(!talks(&fox, &connection) && !serves(&fox, fox.port));
+		destroy(&copy);
+		configure(&fox, false);
+		CHECK(!serves(&fox, fox.port));
+		CHECK(does("unquarantine fox"));
+		poll(NULL, 0, ROUND_MS);
+		CHECK(serves(&fox, fox.port));
+	}
+	TEST("guests with one number and one name stay two VMs")
+	{
+		struct guest twin = {"fox", 17, WEST, fox.id, 7010, .tap = 0};
+
+		start(&twin);
+		CHECK(serves(&twin, 7010) && !serves(&twin, fox.port));
+		CHECK(does("quarantine proxmox/west/503"));
+		poll(NULL, 0, ROUND_MS);
+		CHECK(!serves(&twin, 7010) && serves(&fox, fox.port));
+	}
+}
+
+static void test_two_nics(void)
+{
+	struct guest gnu = {"gnu", 18, EAST, 600, 7011, .has_second_nic = true}, source;
+
+	TEST("a guest with two NICs stays one VM, with its record and its connection")
+	{
+		struct conversation connection;
+
+		start(&gnu);
+		CHECK(does("vport set gnu --tag +own=yes"));
+		connection = connect_to(&gnu);
+		migrate(&gnu, WEST, 601, &connection);
+		CHECK(talks(&gnu, &connection));
+		CHECK(shows("-j vm show gnu", "{'id':'proxmox/west/601','vports':['gnu','gnu:1'],"
+					      "'tags':{'own':'yes'}}"));
+	}
+	TEST("stopped, it keeps its record and quarantine also if the source deletes it at once")
+	{
+		unplug_guest(&gnu);
+		CHECK(does("quarantine gnu"));
+		source = gnu;
+		gnu.cluster = NORTH;
+		gnu.id = 602;
+		configure(&source, true);
+		CHECK(writes(path_of(&gnu), "lock: create\n"));
+		poll(NULL, 0, ROUND_MS);
+		destroy(&source);
+		configure(&gnu, false);
+		plug(&gnu);
+		CHECK(shows("-j vm show gnu", "{'id':'proxmox/north/602','vports':['gnu','gnu:1'],"
+					      "'tags':{'own':'yes'}}"));
+		CHECK(!serves(&gnu, gnu.port));
+	}
+	TEST("a guest that is not new takes nothing by the MAC of a stopped one that migrates")
+	{
+		struct guest thief = {"thief", 19, WEST, 603, 7012, .tap = 0};
+
+		configure(&thief, false);
+		unplug_guest(&gnu);
+		configure(&gnu, true);
+		thief.number = gnu.number;
+		configure(&thief, false);
+		configure(&thief, true);
+		CHECK(shows("-j vm show gnu",
+			    "{'id':'proxmox/north/602','vports':['gnu','gnu:1']}"));
 	}
 }
 
@@ -335,6 +495,8 @@ int main(void)
 	}
 	test_namesakes();
 	test_migrations();
+	test_mishaps();
+	test_two_nics();
 	for (int cluster = 0; cluster < HOSTS; cluster++) {
 		int status = 0;
 

@@ -263,7 +263,7 @@ static void check_guest_options(void)
 
 static void check_forwarding(void)
 {
-	struct pve_address address = {"v", "10.5.0.1", 24, true, one_in(2), 0};
+	struct pve_address address = {"v", "10.5.0.1", 24, false, true, one_in(2), 0};
 	struct pve_cluster cluster = random_cluster();
 	const bool of_vnet = one_in(2), too_long = of_vnet && one_in(4), guest_is_read = !one_in(6);
 	const int forwarded = 80 + (int)below(2), accepted = 80 + (int)below(2);
@@ -305,7 +305,7 @@ static void check_node(void)
 	const char *const rings[] = {"198.51.100.2", "198.51.100.1"};
 	const char *const managers[] = {"192.0.3.9", "192.0.2.9"};
 	const char *own = rings[is_own], *peer = rings[!is_own];
-	struct pve_address address = {"vmbr0", "192.0.2.1", 24, false, false, 0};
+	struct pve_address address = {"vmbr0", "192.0.2.1", 24, false, false, false, 0};
 	struct pve_cluster cluster = random_cluster();
 	struct string_map tags = {};
 
