@@ -887,6 +887,7 @@ static void test_period(void)
 		pass_seconds(3);
 		CHECK_EQ(ask_for_report(0, "--since 20s"), 0);
 		CHECK_EQ(report.time - report.since, 20);
+		CHECK(report.traffic_complete);
 		CHECK_TEXT(unused_rules(), "default/ssh, default/idle");
 		CHECK_EQ(report.changes.nr, 0);
 		CHECK(does("vport set vm2 --tag +env=test"));
@@ -912,12 +913,14 @@ static void test_period(void)
 	{
 		on(0);
 		CHECK(does("vport set vm1 --tag +env=a"));
+		pass_seconds(7);
 		CHECK(does("vport set vm2 --tag +env=a"));
+		pass_seconds(7);
 		CHECK(does("vport set vm3 --tag +env=a"));
 		CHECK(does("vport set vm4 --tag +env=b"));
 		pass_seconds(15);
 		CHECK(does("vport set vm5 --tag +env=b"));
-		CHECK_EQ(ask_for_report(0, "--since 20s"), 0);
+		CHECK_EQ(ask_for_report(0, "--since 40s"), 0);
 		CHECK_TEXT(reported_changes(), "vport-set 3, vport-set 1, vport-set 1");
 	}
 	TEST("the flows of a deleted VM count for the zone of its tags")
