@@ -85,10 +85,12 @@ void logged_flows_take_copy(struct logged_flows *flows, uint64_t id, const struc
 	if (event->type == DFW_EVENT_FLOW_MERGED) {
 		if (known)
 			flow = *known;
-	} else if (event->key.protocol == IPPROTO_TCP && !dfw_state_is_closed(event->state)) {
-		flow.state = LOGGED_COPIED;
 	} else {
-		flow.state = LOGGED_READ;
+		const bool is_open_connection =
+			event->key.protocol == IPPROTO_TCP && !dfw_state_is_closed(event->state);
+
+		flow.state = is_open_connection ? LOGGED_COPIED : LOGGED_READ;
+		flow.is_copy = true;
 	}
 	flow.bytes += event->bytes[DFW_ORIG] + event->bytes[DFW_REPLY];
 	flow.is_seen = true;

@@ -31,7 +31,8 @@ struct logged_flow {
 		created_cs; /* the lower bits; a flow that began later has taken this one's place */
 	uint8_t state;	    /* enum logged_state */
 	uint8_t is_seen;    /* it stays at the end of this scan */
-	uint16_t zero;
+	uint8_t is_copy;    /* another host has sent the flow since the last scan */
+	uint8_t zero;
 };
 
 /* A hash table with linear probing. A zeroed struct is empty. */

@@ -126,7 +126,9 @@ static bool take_flow_news(struct vport_scan *vport_scan, const struct dfw_flow_
 	if (before) {
 		/* The record is ahead if the event of a merge has overtaken this reading. */
 		now.bytes = MAX(now.bytes, before->bytes);
-		news->bytes = now.bytes - before->bytes;
+		/* A copy without a verdict has had no packet here: it has grown by a later copy. */
+		if (!before->is_copy || flow->generation)
+			news->bytes = now.bytes - before->bytes;
 		if (before->state == LOGGED_COPIED && !news->bytes)
 			now.state = LOGGED_COPIED;
 	} else if (news->is_new) {
@@ -403,7 +405,7 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	begun = read_new_flows(scan->realised->object, scanned);
 	scanned->devices = scanned->vport->devices;
 	scanned->rests = false;
-	if (begun < 0 && !scanned->early && !scanned->nameless) {
+	if (begun < 0 && !scanned->early && !scanned->nameless && !scanned->has_copies) {
 		scanned->rests = !vport_has_device(scanned->vport);
 		scanned->since_ns = until_ns;
 		return NULL;

@@ -15,6 +15,7 @@
 
 #define PEER	    20
 #define DISCARD	    9
+#define MANY_FLOWS  14000
 #define TCP_HEADERS 40
 #define UDP_HEADERS 28
 
@@ -289,6 +290,26 @@ static void check_uses_in_report(void)
 	}
 }
 
+/* The events of so many copies do not fit into the datapath's ring. */
+static void test_large_migration(void)
+{
+	struct served_port *crowded = &services[0];
+
+	TEST("a large migration loses no event, and repeats no flow")
+	{
+		for (int i = 0; i < MANY_FLOWS; i++) {
+			open_flow(crowded);
+			if (i % 1000 == 0)
+				pass_ms(100);
+		}
+		CHECK(say(move()));
+		pass_ms(5000);
+		talk();
+		CHECK(shows("-j status", "{'events_lost':0}"));
+		check_history();
+	}
+}
+
 int main(void)
 {
 	const int nr_rounds = check_quickly() ? 2 : 20;
@@ -306,5 +327,7 @@ int main(void)
 			check_uses_in_report();
 		}
 	}
+	if (!check_quickly())
+		test_large_migration();
 	return cluster_end();
 }
