@@ -159,6 +159,8 @@ static struct container_nic decode_nic(struct arena *arena, const json_t *config
 		else if (!streq(addresses, "none"))
 			strings_extend(arena, &nic.ips, strings_split(arena, addresses));
 	}
+	/* The address of an OCI container comes with its subnet's length. */
+	follow_without_lengths(arena, &nic.ips);
 	for (size_t i = 0; i < ARRAY_SIZE(route_keys); i++)
 		strings_extend(arena, &nic.routes,
 			       strings_split(arena, json_text(device, route_keys[i])));

@@ -84,6 +84,8 @@ RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 /* The prefix of the tags that come from the labels of a guest's project. */
 #define PROJECT_TAG "project:"
 
+/* Cuts "10.0.0.11/24" to the one address that it means. Returns `ips`. */
+struct string_list *follow_without_lengths(struct arena *arena, struct string_list *ips);
 /* Makes the setting `vlans` from texts such as "10" and "20-29". */
 struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_list *texts);
 /* Returns the network of a bridge whose addresses have a meaning only on this host. */

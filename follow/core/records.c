@@ -17,6 +17,13 @@ ENUM_DEFINE(guest_place, [GUEST_DEFINED_HERE] = "defined", [GUEST_RUNS_HERE] = "
 RECORD_DEFINE(wanted_vport, WANTED_VPORT_FIELDS);
 RECORD_DEFINE(follow_object, FOLLOW_OBJECT_FIELDS);
 
+struct string_list *follow_without_lengths(struct arena *arena, struct string_list *ips)
+{
+	list_for_each (ip, ips)
+		*ip = arena_copy(arena, *ip, strcspn(*ip, "/"));
+	return ips;
+}
+
 struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_list *texts)
 {
 	struct vlan_item_list *vlans = arena_new(arena, struct vlan_item_list, 1);

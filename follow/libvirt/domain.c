@@ -97,30 +97,37 @@ static struct string_list *read_vlans(struct arena *arena, const struct xml_elem
 	return vlans;
 }
 
-/* "10.0.0.11/24" means one address, not the whole subnet. */
-static struct string_list *without_lengths(struct arena *arena, struct string_list *ips)
+/* A filter may list the source of DHCP and of probes, which dfw allows anyway. */
+static void add_parameters(struct arena *arena, const struct xml_element *interface,
+			   const char *name, struct string_list *ips)
 {
-	list_for_each (ip, ips)
-		*ip = arena_copy(arena, *ip, strcspn(*ip, "/"));
-	return ips;
-}
-
-static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
-					  const char *given)
-{
-	struct string_list *ips = strings_split(arena, given);
-
-	if (ips->nr > 0)
-		return without_lengths(arena, ips);
 	xml_for_each_child (parameter, xml_child(interface, "filterref")) {
 		const char *value = xml_attribute(parameter, "value");
 
-		/* A filter may list the source of DHCP and of probes, which dfw allows anyway. */
-		if (word_listed("IP IPV6", xml_attribute(parameter, "name")) &&
+		if (streq(xml_attribute(parameter, "name"), name) &&
 		    !word_listed("0.0.0.0 ::", value))
 			strings_add(arena, ips, value);
 	}
-	return without_lengths(arena, ips);
+}
+
+static struct string_list *read_addresses(struct arena *arena, const struct xml_element *interface,
+					  const char *given, struct string_list *warnings)
+{
+	struct string_list *ips = strings_split(arena, given), ips6 = {};
+
+	if (ips->nr > 0)
+		return follow_without_lengths(arena, ips);
+	add_parameters(arena, interface, "IP", ips);
+	add_parameters(arena, interface, "IPV6", &ips6);
+	/* Without IP libvirt learns the IPv4 address, but a vport with an address learns none. */
+	if (ips->nr > 0)
+		strings_extend(arena, ips, &ips6);
+	else if (ips6.nr > 0)
+		strings_add(
+			arena, warnings,
+			"its filter's parameter IPV6 is not used, so that its IPv4 address is "
+			"learned: add the parameter IP, or give its addresses in dfw's metadata");
+	return follow_without_lengths(arena, ips);
 }
 
 static struct string_list *read_networks(struct arena *arena, const struct libvirt_host *host,
@@ -180,7 +187,7 @@ static struct vport_update read_settings(const struct domain_reader *reader,
 	return (struct vport_update){
 		.dev = string_or(xml_attribute(xml_child(interface, "target"), "dev"), ""),
 		.macs = strings_of(arena, mac),
-		.ips = read_addresses(arena, interface, ips),
+		.ips = read_addresses(arena, interface, ips, &reader->object->warnings),
 		.vlans = follow_vlans(arena,
 				      read_vlans(arena, interface, inherited(reader, own, "vlan"))),
 		.networks = read_networks(arena, reader->host, interface,
@@ -319,7 +326,7 @@ static void read_domain(struct domain_reader *reader, const struct xml_element *
 	reader->uuid = string_or(uuid, reader->name);
 	reader->metadata = domain_metadata(domain);
 	if (reader->object->vports.nr == 0)
-		reader->object->ips = *without_lengths(
+		reader->object->ips = *follow_without_lengths(
 			reader->arena,
 			strings_split(reader->arena, xml_attribute(reader->metadata, "ip")));
 	if (is_exempt(domain))

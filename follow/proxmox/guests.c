@@ -132,7 +132,7 @@ static void warn_of_dynamic_addresses(const struct guest_reader *reader, unsigne
 	for (int v6 = 0; v6 < 2 && ips->nr > 0; v6++) {
 		const char *key = v6 ? "ip6" : "ip", *value = option(reader, line, key);
 
-		if (word_listed("dhcp auto", value) && !has_family(ips, v6))
+		if (word_listed("dhcp auto manual", value) && !has_family(ips, v6))
 			strings_add(reader->arena, &reader->object->warnings,
 				    arena_printf(reader->arena,
 						 "net%u has %s=%s beside a fixed address, so its "
@@ -140,6 +140,21 @@ static void warn_of_dynamic_addresses(const struct guest_reader *reader, unsigne
 						 "`learn-addresses on`",
 						 nic, key, value));
 	}
+}
+
+/* With a network file of its own, the guest does not get the addresses of ipconfigN. */
+static void warn_of_custom_network(const struct guest_reader *reader, unsigned int nic,
+				   const struct string_list *ips)
+{
+	if (ips->nr > 0 && numbered_setting(reader, "ipconfig", nic) &&
+	    *option(reader, setting(reader, "cicustom"), "network"))
+		strings_add(
+			reader->arena, &reader->object->warnings,
+			arena_printf(reader->arena,
+				     "net%u gets the addresses of ipconfig%u, since the network "
+				     "file of cicustom is not read: if they differ, remove "
+				     "ipconfig%u",
+				     nic, nic, nic));
 }
 
 struct guarded {
@@ -452,6 +467,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	}
 	if (!cluster->rules && !cluster->only_ipam && streq(cluster->profile, DEFAULT_PROFILE))
 		warn_of_dynamic_addresses(reader, nic, net, vport.settings.ips);
+	if (!cluster->only_ipam)
+		warn_of_custom_network(reader, nic, vport.settings.ips);
 	unfiltered = cluster->rules && add_nic_rules(reader, &vport, nic, net);
 	vport.settings.vlans = follow_vlans(arena, read_vlans(reader, net, unfiltered));
 	*list_push(arena, &reader->object->vports) = vport;
