@@ -3,7 +3,8 @@
 # shellcheck disable=SC2015,SC2317
 # A QEMU guest migrates between the network namespaces of pods on two real nodes. The test plays
 # KubeVirt 1.9 and Multus: it writes their objects and makes their devices, in their order.
-# The guest has a bridged NIC. A server in the pod stands for its NIC in the pod network.
+# The guest has a bridged NIC, and one behind masquerade in the pod network. The bridged network has
+# no IPAM for the VM's first instance, and has one for its second.
 #
 # DFW_KUBEVIRT_CRD  a file with KubeVirt's CustomResourceDefinition of VirtualMachineInstance. By
 #                   default support/kubernetes/kubevirt_crd.py fetches it.
@@ -17,13 +18,14 @@
 GUEST=$HERE/support/qemu/guest.sh
 reason=$("$GUEST" need) || skip_all "$reason"
 [[ -c /dev/net/tun ]] || skip_all "no /dev/net/tun"
-MAC=02:00:00:00:77:01 IP=10.77.0.1 IP6=fd77::1 PEER=10.77.0.254
+MAC=02:00:00:00:77:01 INNER_MAC=02:00:00:00:02:02 IP=10.77.0.1 IP6=fd77::1 PEER=10.77.0.254
 NIC=pod$(printf lan | sha256sum | cut -c -11)
 LAN=$ID-lan
-POD_VPORT=${ID:0:16}:db-1
+POD_VPORT=${ID:0:16}:db-1 # both keep the name of the instance's first pod
 VPORT=$POD_VPORT:$NIC
-declare -A NODE NETNS QEMU
+declare -A NODE NETNS QEMU DHCP_SERVERS
 NR_PODS=0
+HAS_IPAM=no
 
 dfw() { saying nodes dfwctl "$@"; }
 
@@ -53,14 +55,18 @@ plugin() {
         "CNI_ARGS=IgnoreUnknown=1;K8S_POD_NAMESPACE=$ID;K8S_POD_NAME=$1${4:+;MAC=$4}" \
         "/opt/cni/bin/$2" <<<'{"cniVersion": "1.0.0", "name": "lan", "type": "'"$2\", $3}"
 }
-# Like a launcher, this server ends with the status 0.
+# The address that the IPAM gives to a pod.
+ipam_address() { echo "10.77.0.$((100 + ${1#db-}))"; }
+# Like a launcher, this server ends with the status 0. Once the pod has a guest, NAT bypasses it.
 LAUNCHER="command: [sh, -c, 'trap \"exit 0\" TERM; nc -ll -p 5432 -e cat & wait']"
 # launcher NODE [MAC]: starts the pod $TARGET. The guest takes the MAC of its first pod. Later pods
 # have others, unless the VM's owner has fixed it.
 launcher() {
-    local result
+    local result ipam=
     TARGET=db-$((++NR_PODS))
     NODE[$TARGET]=$1
+    [[ $HAS_IPAM == no ]] ||
+        ipam='"type": "static", "addresses": [{"address": "'$(ipam_address "$TARGET")'/24"}]'
     object v1 Pod "$TARGET" "nodeName: $1, terminationGracePeriodSeconds: 1, restartPolicy: Never,
         containers: [{name: compute, image: 'local/box:1', $LAUNCHER}]" \
         "labels: {kubevirt.io: virt-launcher, kubevirt.io/created-by: $VM_UID,
@@ -68,24 +74,60 @@ launcher() {
          ownerReferences: [{apiVersion: kubevirt.io/v1, kind: VirtualMachineInstance, name: db,
                             uid: $VM_UID, controller: true}]" && are_ready "$TARGET" || return 1
     NETNS[$TARGET]=$(netns_of "$TARGET")
-    result=$(plugin "$TARGET" bridge '"bridge": "br0", "ipam": {}' "${2-}") &&
+    result=$(plugin "$TARGET" bridge '"bridge": "br0", "ipam": {'"$ipam}" "${2-}") &&
         result=$(plugin "$TARGET" dfw-cni "\"network\": \"$ID/lan\", \"prevResult\": $result") ||
         because "$result"
 }
-# qemu_start POD [OPTION]..
-qemu_start() {
-    nsenter --net="${NETNS[$1]}" ip -batch - <<END || return 1
+in_pod() { nsenter --net="${NETNS[$1]}" "${@:2}"; }
+# serves_lease POD BRIDGE MAC ADDRESS [LINE]: a launcher's DHCP server, whose lease lasts 999 days
+serves_lease() {
+    printf '%s\n' "interface $2" "start $4" "end $4" "max_leases 1" "static_lease $3 $4" \
+        "lease_file /dev/null" "opt subnet 255.255.255.0" "opt lease $((999 * 86400))" "${5-}" \
+        >"$TMP/$1-$2.conf"
+    background "dhcp-$1-$2" exec nsenter --net="${NETNS[$1]}" busybox udhcpd -f "$TMP/$1-$2.conf"
+    DHCP_SERVERS[$1]+=" $LAST"
+}
+# The binding `bridge` takes the pod's address away, and offers it to the guest.
+bind_bridge() {
+    in_pod "$1" ip -batch - <<END || return 1
 link add k6t up type bridge mcast_snooping 0
 link set $NIC down
+address flush dev $NIC
 link set $NIC name lan-nic address 02:00:00:aa:00:$((10 + NR_PODS)) master k6t
 link set lan-nic up type bridge_slave learning off
 tuntap add tap0 mode tap vnet_hdr
 link set tap0 up master k6t
 END
-    background "console-$1" nsenter --net="${NETNS[$1]}" "$GUEST" boot "$TMP/image" \
-        -m 128 -netdev tap,id=net,ifname=tap0,script=no,downscript=no \
-        -device "virtio-net-pci,netdev=net,mac=$MAC,romfile=" \
-        -qmp "unix:$TMP/$1.qmp,server=on,wait=off" "${@:2}"
+    [[ $HAS_IPAM == yes ]] || return 0
+    in_pod "$1" sysctl -qw net.ipv4.conf.all.arp_ignore=1 &&
+        in_pod "$1" ip address add 169.254.75.11/32 dev k6t &&
+        serves_lease "$1" k6t $MAC "$(ipam_address "$1")"
+}
+bind_masquerade() {
+    in_pod "$1" ip -batch - <<END || return 1
+link add k6t-eth0 up address 02:00:00:00:00:00 type bridge
+address add 10.0.2.1/24 dev k6t-eth0
+tuntap add tap1 mode tap vnet_hdr
+link set tap1 up master k6t-eth0
+END
+    in_pod "$1" nft -f - <<END || return 1
+table ip nat {
+    chain prerouting { type nat hook prerouting priority -100; iifname eth0 dnat to 10.0.2.2; }
+    chain postrouting { type nat hook postrouting priority 100; ip saddr 10.0.2.2 masquerade; }
+}
+END
+    in_pod "$1" sysctl -qw net.ipv4.ip_forward=1 &&
+        serves_lease "$1" k6t-eth0 $INNER_MAC 10.0.2.2 "opt router 10.0.2.1"
+}
+# qemu_start POD [OPTION]..
+qemu_start() {
+    bind_bridge "$1" && bind_masquerade "$1" || return 1
+    DFW_GUEST_APPEND=ipam=$HAS_IPAM background "console-$1" nsenter --net="${NETNS[$1]}" \
+        "$GUEST" boot "$TMP/image" -m 128 -qmp "unix:$TMP/$1.qmp,server=on,wait=off" \
+        -netdev tap,id=lan,ifname=tap0,script=no,downscript=no \
+        -device "virtio-net-pci,netdev=lan,mac=$MAC,romfile=" \
+        -netdev tap,id=pod,ifname=tap1,script=no,downscript=no \
+        -device "virtio-net-pci,netdev=pod,mac=$INNER_MAC,romfile=" "${@:2}"
     QEMU[$1]=$LAST
     until_true 60 qemu_is "$1" 'running|inmigrate' || because "$(tail -n 2 "$TMP/console-$1")"
 }
@@ -96,7 +138,10 @@ qmp() {
 }
 qemu_is() { [[ $(qmp "$1" query-status) =~ \"status\":\ \"($2)\" ]]; }
 qemu_end() {
-    [[ -z ${QEMU[$1]-} ]] || { kill -KILL "${QEMU[$1]}" && wait "${QEMU[$1]}"; } 2>/dev/null
+    local pid
+    for pid in ${QEMU[$1]-} ${DHCP_SERVERS[$1]-}; do
+        kill -KILL "$pid" && wait "$pid"
+    done 2>/dev/null
 }
 pod_end() {
     qemu_end "$1"
@@ -141,11 +186,12 @@ has_vports() {
 }
 # vports_are_in POD [true, if they are held]
 vports_are_in() { until_true 60 has_vports "$@" || because "$1 lacks the VM's vports"; }
-in_guest() { echo "$1; exit" | ip netns exec "$LAN" timeout 120 nc $IP 7002; }
+in_guest() { echo "$1; exit" | ip netns exec "$LAN" timeout 120 nc "$IP" 7002; }
 calls_by_name() { [[ $(in_guest "nc.openbsd -z -w 10 $PEER 443; echo \$?") == "$1" ]]; }
 stream_length() { in_guest 'wc -l </tmp/stream' | as_number; }
 stream_exceeds() { (($(stream_length) > $1)); }
 pod_answers() { connects control "$(addresses "pod/$1" | cut -d ' ' -f 1)"; }
+calls_through_nat() { [[ $(in_guest 'nc.openbsd -z -w 10 192.0.2.254 443; echo $?') == 0 ]]; }
 all_is_kept() {
     talks ipv4 && talks ipv6 && opens "$LAN" $IP 7000 && closed "$LAN" $IP 7001 || return 1
     until_true 30 stream_exceeds "$(stream_length)" || because "the UDP stream stops" || return 1
@@ -184,18 +230,20 @@ tier names {
 }
 END
 }
-boots() {
+make_guest() {
     local netcat
     netcat=$(readlink -f "$(command -v nc)")
     ip netns attach "$LAN" "$(<"$DFW_NODES/control/pid")" && SPACES+=("$LAN") &&
         "$GUEST" image "$TMP/image" "$HERE/support/qemu/kubevirt.guest" -m virtio_pci \
-            -m virtio_net -p "$netcat" -f "$netcat:/bin/nc.openbsd" &&
-        vm_create && launcher node1 $MAC && SOURCE=$TARGET &&
+            -m virtio_net -p "$netcat" -f "$netcat:/bin/nc.openbsd"
+}
+boots() {
+    vm_create && launcher node1 $MAC && SOURCE=$TARGET &&
         vm_status "activePods: {$(kube get pod "$SOURCE" -o 'jsonpath={.metadata.uid}'): node1},
             phase: Scheduled, nodeName: node1" && qemu_start "$SOURCE" &&
         vm_status "phase: Running, interfaces: [{name: default, podInterfaceName: eth0},
-            {name: lan, podInterfaceName: $NIC, mac: '$MAC'}]" &&
-        until_true 600 opens "$LAN" $IP 7002
+            {name: lan, podInterfaceName: $NIC, mac: '$MAC'}]" || return 1
+    until_true 300 opens "$LAN" "$IP" 7002 || because "$(tail -n 3 "$TMP/console-$SOURCE")"
 }
 # Like `talk`, with one line a second, which leaves the emulated guest time for other work.
 talk_slowly() { exec ip netns exec "$LAN" nc -i 1 "$1" 7000 < <(seq 0 9999); }
@@ -238,13 +286,16 @@ for node in node1 node2; do
 done
 must "dfw is installed" saying nodes install_dfw
 must "the policies are set" set_policies
+must "the guest has an image" make_guest
 must "a guest boots in a pod on node1" boots
 must "it has TCP connections, a UDP stream and a DNS name" opens_flows
 
 # ---- the tests -----------------------------------------------------------------------------------
 
-migrates() { migrate && all_is_kept && pod_answers "$SOURCE"; }
-must "they survive its migration, and its pod's new address answers" migrates
+migrates() { migrate && all_is_kept; }
+must "they survive its migration" migrates
+uses_nat() { pod_answers "$SOURCE" && calls_through_nat; }
+it "behind masquerade it answers at its pod's new address, and calls from there" uses_nat
 
 # Before dfw-cni runs, a new pod's kernel sends IPv6 multicast from the guest's MAC, and the bridges
 # learn it. The guest only answers, so it would stay cut off until the LAN's next ARP broadcast.
@@ -263,7 +314,7 @@ is_not_claimed() {
     local node
     for node in node1 node2; do
         launcher $node $MAC && finds_guest &&
-            nsenter --net="${NETNS[$TARGET]}" ip address add $IP/24 dev "$NIC" &&
+            in_pod "$TARGET" ip address add $IP/24 dev "$NIC" &&
             not connects "$TARGET" $PEER 443 && pod_answers "$TARGET" && vports_are_in "$SOURCE" &&
             all_is_kept && pod_end "$TARGET" || return 1
     done
@@ -329,3 +380,41 @@ leaves_nothing() {
         dfw node1 status && dfw node2 status
 }
 it "the vports end with the VM, and both nodes are healthy" leaves_nothing
+
+# ---- with IPAM -----------------------------------------------------------------------------------
+
+restarts_with_ipam() {
+    local pod=db-$((NR_PODS + 1))
+    HAS_IPAM=yes IP=$(ipam_address $pod) POD_VPORT=${ID:0:16}:$pod
+    VPORT=$POD_VPORT:$NIC
+    saying kube delete virtualmachineinstance db && boots && closed "$LAN" "$IP" 7001
+}
+must "with IPAM, the guest leases its pod's address from the launcher" restarts_with_ipam
+
+keeps_lease() {
+    background talk-leased talk_slowly "$IP"
+    talks leased && migrate && talks leased && opens "$LAN" "$IP" 7000 && closed "$LAN" "$IP" 7001
+}
+must "it keeps that address and its connection in a pod with another address" keeps_lease
+
+# The guest asks DHCP anew, as at a reboot.
+leases_anew() { in_guest "(exec >/dev/null 2>&1 3>&- 4>&-; sleep 1; /script lease) & :"; }
+has_only() {
+    dfw "${NODE[$SOURCE]}" -j vport show "$VPORT" &&
+        jq -e --arg ip "$1" '.ips == [$ip]' "$TMP/out" >/dev/null
+}
+takes_offer() {
+    leases_anew && IP=$(ipam_address "$SOURCE") && until_true 60 opens "$LAN" "$IP" 7000 &&
+        closed "$LAN" "$IP" 7001 && until_true 60 has_only "$IP"
+}
+it "its next lease is the new pod's address, which replaces the old one" takes_offer
+
+is_ready() {
+    local dfwctl=(nodes dfwctl "${NODE[$SOURCE]}")
+    dfw "${NODE[$SOURCE]}" vport set "$VPORT" --mode monitor &&
+        prints '169\.254\.75\.11' "${dfwctl[@]}" -j drops --all --reason source-mac --last 500 &&
+        prints "$VPORT" "${dfwctl[@]}" vport readiness "$VPORT" &&
+        says_no source-mac cat "$TMP/said"
+}
+it "the launcher's own frames do not keep the VM from being ready" is_ready
+it "its vports end with it, too" leaves_nothing
