@@ -38,6 +38,7 @@ static __always_inline int monitor_admit(struct packet *p, const struct dfw_vpor
 	case DFW_REASON_DEFAULT:
 	case DFW_REASON_REJECTED:
 	case DFW_REASON_SOURCE_ADDRESS:
+	case DFW_REASON_ADDRESS_PENDING:
 	case DFW_REASON_OWN_ADDRESS:
 	case DFW_REASON_SYN_CHALLENGE:
 	case DFW_REASON_RATE_LIMIT:

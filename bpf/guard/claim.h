@@ -31,8 +31,9 @@
 #define CLAIMS_PER_SECOND 20
 #define CLAIMS_BURST	  40
 /* Hints leave the last quarter of the burst to evidence. */
-#define CLAIM_HINTS_NS	(CLAIMS_BURST * 3 / 4 * NS_PER_SECOND / CLAIMS_PER_SECOND)
-#define CLAIM_SAMPLE_NS (NS_PER_SECOND / 2)
+#define CLAIM_HINTS_NS	 (CLAIMS_BURST * 3 / 4 * NS_PER_SECOND / CLAIMS_PER_SECOND)
+#define CLAIM_SAMPLE_NS	 (NS_PER_SECOND / 2)
+#define CLAIM_PENDING_NS (2 * NS_PER_SECOND) /* time for dfwd to decide a claim */
 
 static __always_inline bool vport_learns(const struct dfw_vport_config *config)
 {
@@ -59,32 +60,32 @@ static __always_inline bool vport_may_claim(const struct dfw_vport_config *confi
 
 #define SIBLING_SHIFT 8
 
-/* Returns the enum owned of an address that the vport in `slot` has learned in the address space of
+/* Returns the enum owned of a single address that the vport in `slot` has in the address space of
  * `own`, or else that vport's `next_sibling` << SIBLING_SHIFT. */
 DFW_STEP __u32 sibling_owned(const struct dfw_vport_config *own, const struct dfw_addr *addr,
 			     __u32 slot, __u32 bank)
 {
 	const struct dfw_vport_config *config = vport_config(slot, bank);
+	int owned;
 
 	if (!own || !addr || !config)
 		return 0;
 	if (config->spaces.other != own->spaces.other || config->spaces.vlans[0] ||
 	    own->spaces.vlans[0])
 		return config->next_sibling << SIBLING_SHIFT;
-	for (__u32 i = 0; i < DFW_VPORT_ADDRESSES && i < config->nr_addresses; i++)
-		if (config->address_flags[i] & DFW_ADDRESS_LEARNED &&
-		    addr_equal(&config->addresses[i], addr))
-			return owned_as_learned(config->address_flags[i]);
+	owned = vport_owned(config, addr);
+	if (owned & (OWNED_ALONE | OWNED_TOO))
+		return OWNED_TOO | (owned & OWNED_PENDING);
 	return config->next_sibling << SIBLING_SHIFT;
 }
 
-/* Returns the enum owned of an address that a sibling has learned, or 0. */
+/* Returns the enum owned of an address that a sibling has, or 0. */
 DFW_STEP int siblings_owned(const struct dfw_vport_config *own, const struct dfw_addr *addr,
 			    __u32 bank)
 {
 	__u32 next;
 
-	if (!own || !vport_learns(own))
+	if (!own)
 		return 0;
 	next = own->next_sibling;
 	for (int i = 0; i < DFW_MAX_SIBLINGS && next && next - 1 != own->slot; i++) {
@@ -97,7 +98,7 @@ DFW_STEP int siblings_owned(const struct dfw_vport_config *own, const struct dfw
 	return 0;
 }
 
-/* Like vport_owned. A vport that learns may also use what its siblings have learned. */
+/* Like vport_owned. A vport may also use the addresses of its siblings. */
 static __always_inline int vm_owned(const struct packet *p, const struct dfw_vport_config *config,
 				    const struct dfw_addr *addr)
 {
@@ -189,13 +190,35 @@ static __always_inline bool probe_is_free(const struct packet *p, const struct d
 	return probe && *probe == DFW_PROBE_FREE;
 }
 
+/* Sets PACKET_PENDING if the VM has only just begun to use the address, and dfwd has not refused
+ * it. `begins`: this packet may be the first use. */
+static __always_inline void claim_date_use(struct packet *p, const struct dfw_addr *addr,
+					   bool begins)
+{
+	const struct dfw_probe_key key = probe_key(p, addr, DFW_PROBE_USE);
+	const __u64 now_ns = p->now_ns; /* Linux 6.1 takes a map's value only from the stack */
+	const __u64 *since_ns;
+
+	if (begins)
+		bpf_map_update_elem(&probes, &key, &now_ns, BPF_NOEXIST);
+	since_ns = bpf_map_lookup_elem(&probes, &key);
+	if (since_ns && *since_ns > DFW_USE_CONTESTED && now_ns < *since_ns + CLAIM_PENDING_NS)
+		p->flags |= PACKET_PENDING;
+}
+
+/* Returns the reason for dropping a packet that claim() has not allowed. */
+static __always_inline int claim_reason(const struct packet *p, int spoofing)
+{
+	return p->flags & PACKET_PENDING ? DFW_REASON_ADDRESS_PENDING : spoofing;
+}
+
 /* May the VM use an address that its vport does not have yet? Reports the use to dfwd: as
  * DFW_CLAIM_FREE if it may, and otherwise as the enum dfw_claim `as`, unless that is 0. With
  * DFW_CLAIM_ASKED the VM only probes for it. */
 DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
 	const struct dfw_vport_config *config;
-	bool is_free;
+	bool begins;
 
 	if (!p || !addr)
 		return false;
@@ -206,10 +229,17 @@ DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 		probe_ask(p, addr);
 		return false;
 	}
-	is_free = probe_is_free(p, addr);
-	if (is_free || as)
-		claim_tell(p, addr, is_free ? DFW_CLAIM_FREE : as);
-	return is_free;
+	if (probe_is_free(p, addr)) {
+		claim_tell(p, addr, DFW_CLAIM_FREE);
+		return true;
+	}
+	/* An IP packet may be forwarded or forged, unless its VM has yet to get an address. */
+	begins = as != DFW_CLAIM_SENT || p->headers.ethertype == ETH_P_ARP || !config->nr_addresses;
+	if (as && !claim_tell(p, addr, as))
+		begins = false;
+	if (p->direction == DFW_OUT)
+		claim_date_use(p, addr, begins);
+	return false;
 }
 
 /* Must a packet without a flow wait, since its peer may not know whose the local address is? */
@@ -287,6 +317,14 @@ DFW_STEP bool claim_answer(struct packet *p, const struct dfw_addr *addr, bool p
 	return true;
 }
 
+static __always_inline bool claim_is_unheard(const struct packet *p, const struct dfw_addr *addr)
+{
+	const struct dfw_probe_key key = {.address = *addr, .kind = DFW_PROBE_UNHEARD};
+	const __u64 *until_ns = bpf_map_lookup_elem(&probes, &key);
+
+	return until_ns && p->now_ns < *until_ns;
+}
+
 /* Reports another station's ARP or ND about an address as the enum dfw_claim `as`, if the vport has
  * learned that address, and returns whether it has. Otherwise the station's use of the address may
  * answer a probe; `checks` is then `proves` of probe_hear. */
@@ -305,6 +343,8 @@ DFW_STEP bool claim_hear(struct packet *p, const struct dfw_addr *addr, __u32 as
 	}
 	if (as == DFW_CLAIM_USED || as == DFW_CLAIM_ANSWERED)
 		probe_hear(p, addr, checks);
+	if ((as == DFW_CLAIM_USED || as == DFW_CLAIM_ASKED) && claim_is_unheard(p, addr))
+		claim_tell(p, addr, as);
 	return false;
 }
 

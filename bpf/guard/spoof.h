@@ -194,8 +194,10 @@ static __always_inline int spoof_new_addresses(struct packet *p,
 	if (reason == VERDICT_PASS && vport_only_observes(config) && p->direction == DFW_OUT &&
 	    claim_sample(p, config))
 		claim(p, &p->key.local, DFW_CLAIM_SENT);
-	if (reason != DFW_REASON_SOURCE_ADDRESS || !claim(p, &p->key.local, DFW_CLAIM_SENT))
+	if (reason != DFW_REASON_SOURCE_ADDRESS)
 		return reason;
+	if (!claim(p, &p->key.local, DFW_CLAIM_SENT))
+		return claim_reason(p, reason);
 	p->flags |= PACKET_CLAIMS;
 	return VERDICT_PASS;
 }
@@ -369,8 +371,9 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 		if (spoof_use(p, config, &sender, arp_proves(p, &arp)))
 			return VERDICT_PASS;
 		/* It is no spoofing to answer dfwd. */
-		return vport_learns(config) && to_neutral ? DFW_REASON_FOR_OTHERS
-							  : DFW_REASON_ARP_SPOOF;
+		if (vport_learns(config) && to_neutral)
+			return DFW_REASON_FOR_OTHERS;
+		return claim_reason(p, DFW_REASON_ARP_SPOOF);
 	}
 	if (vport_learns(config)) {
 		__builtin_memcpy(p->headers.source_mac, arp.sender_mac,
@@ -557,8 +560,9 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 				       : VERDICT_PASS;
 		if (!unspecified && !addr_link_local(source))
 			return DFW_REASON_ND;
-		return unspecified || spoof_use(p, config, source, true) ? VERDICT_PASS
-									 : DFW_REASON_ND_SPOOF;
+		if (unspecified || spoof_use(p, config, source, true))
+			return VERDICT_PASS;
+		return claim_reason(p, DFW_REASON_ND_SPOOF);
 	case ICMP6_NEIGHBOUR_SOLICITATION:
 	case ICMP6_NEIGHBOUR_ADVERTISEMENT:
 		header = 24;
@@ -598,7 +602,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 	if (p->direction == DFW_OUT && !unspecified &&
 	    !(nd_only_asks(p, source) ? !checked || vport_may_claim(config, &target)
 				      : spoof_use(p, config, source, true)))
-		return DFW_REASON_ND_SPOOF;
+		return claim_reason(p, DFW_REASON_ND_SPOOF);
 	/* Learned addresses are exempt, since the VM must see conflicts over them (RFC 4862
 	 * 5.4.4). */
 	if (checked && p->direction == DFW_IN && vport_owns_alone(config, source))
@@ -643,7 +647,7 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 			return DFW_REASON_ND;
 		if (p->direction == DFW_OUT) {
 			if (!spoof_use(p, config, &target, nd_proves(ctx, p, &target)))
-				return DFW_REASON_ND_SPOOF;
+				return claim_reason(p, DFW_REASON_ND_SPOOF);
 			break;
 		}
 		if (vport_may_claim(config, &target))

@@ -32,6 +32,7 @@ enum packet_flag {
 	/* the vport is just learning its source address, which already counts as the VM's */
 	PACKET_CLAIMS = 1 << 15,
 	PACKET_NO_FLOW = 1 << 16, /* the fast path has looked for its flow already */
+	PACKET_PENDING = 1 << 17, /* the VM has only just begun to use an unlearned address */
 };
 
 /* A summary of a packet's chunks. */
@@ -450,12 +451,6 @@ enum owned {
 	OWNED = OWNED_ALONE | OWNED_TOO | OWNED_WITHIN,
 };
 
-/* Returns the enum owned of a learned address that has these enum dfw_address_flag. */
-static __always_inline int owned_as_learned(__u8 flags)
-{
-	return OWNED_TOO | OWNED_LEARNED | (flags & DFW_ADDRESS_PENDING ? OWNED_PENDING : 0);
-}
-
 /* Matches `addr` against the vport's address or prefix number `i`. Returns enum owned. */
 DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct dfw_addr *addr,
 			   __u32 i)
@@ -480,7 +475,8 @@ DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct d
 	if (config->address_flags[i] & DFW_ADDRESS_OFFERED)
 		return OWNED_ONCE_USED;
 	if (config->address_flags[i] & DFW_ADDRESS_LEARNED)
-		return owned_as_learned(config->address_flags[i]);
+		return OWNED_TOO | OWNED_LEARNED |
+		       (config->address_flags[i] & DFW_ADDRESS_PENDING ? OWNED_PENDING : 0);
 	return bits || config->address_flags[i] ? OWNED_TOO : OWNED_ALONE;
 }
 

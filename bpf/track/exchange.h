@@ -67,8 +67,10 @@ static __always_inline bool exchange_belongs(const struct dfw_vport_config *conf
 	if (key->protocol == PROTOCOL_UDP && key->local_port == BFD_ECHO_PORT &&
 	    addr_equal(local, &key->remote))
 		return true;
-	/* The address may be a sibling's, which has not arrived yet. */
-	if (vport_learns(config) && config->flags & DFW_VPORT_HELD)
+	/* The address may be a sibling's, which has not arrived yet. The flow's next packet
+	 * checks it. */
+	if (config->flags & DFW_VPORT_HELD &&
+	    (config->flags & DFW_VPORT_OF_VM || config->next_sibling || vport_learns(config)))
 		return true;
 	return !checks_addresses(config) || vport_owns(config, local) || addr_multicast(local) ||
 	       addr_broadcast(local);

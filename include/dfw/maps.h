@@ -200,7 +200,7 @@ DFW_ASSERT_SIZE(struct dfw_limit, 24);
 struct dfw_probe_key {
 	struct dfw_addr address;
 	__u32 slot; /* the vport's slot */
-	__u32 kind; /* DFW_PROBE_OF_VM or DFW_PROBE_TO_VM */
+	__u32 kind; /* DFW_PROBE_OF_VM, _TO_VM, _USE or _UNHEARD */
 };
 DFW_ASSERT_SIZE(struct dfw_probe_key, 24);
 
@@ -212,6 +212,16 @@ DFW_ASSERT_SIZE(struct dfw_probe_key, 24);
 /* the answers were reported to dfwd; they may come from proxy ARP */
 #define DFW_PROBE_ANSWERED 4ULL
 #define DFW_PROBE_CHECKING 5ULL /* set by dfwd while it verifies the stations that answered */
+
+/* The VM uses an address that its vport lacks. The value is the time of the first use, until dfwd
+ * replaces it by one of these two. */
+#define DFW_PROBE_USE	  2U
+#define DFW_USE_REFUSED	  1ULL
+#define DFW_USE_CONTESTED 2ULL
+
+/* The address is learned on a device without a carrier, which gets no ARP or ND. Until the time in
+ * the value, the other vports report those in its place. The key's slot is 0. */
+#define DFW_PROBE_UNHEARD 3U
 
 #define DFW_MAX_PROBES 32768
 

@@ -207,7 +207,7 @@
 	  "no action is needed, unless the VM is a DHCP server, which needs `guard-dhcp off`, "    \
 	  "or a router, which needs `guard-ra off`")                                               \
 	X(ADDRESS_PENDING, address_pending, "address-pending",                                     \
-	  "the VM's address is still being learned, so a denial by its tags could miss it",        \
+	  "the VM's address is still being learned, or other hosts may not know it yet",           \
 	  "no action is needed if this ends within seconds; a router needs a profile with "        \
 	  "`guard-address off`")
 

@@ -135,6 +135,7 @@ enum dfw_vport_flag {
 	 * known. So an address begins no flow until it is learned and no longer pending. */
 	DFW_VPORT_LEARNS_FIRST = 1 << 28,
 	DFW_VPORT_GROWING = 1 << 29, /* it is getting a larger map, see bpf/track/growth.h */
+	DFW_VPORT_OF_VM = 1 << 30,   /* it names its VM, and so may have siblings */
 };
 #define DFW_VPORT_UPGRADING (DFW_VPORT_JOINING | DFW_VPORT_LEADING)
 

@@ -333,28 +333,39 @@ int drop_log_read(const char *path, const struct drop_filter *filter,
 
 /* ---- For readers------------------------------------------------------------------------------ */
 
-/* Whether the packet was dropped because its VM has used this address. */
-static bool is_spoofing_of(const struct dfw_packet_event *packet, const struct dfw_addr *address)
+static bool is_neighbour_message(const struct wire_ip *ip)
+{
+	if (ip->protocol != IPPROTO_ICMPV6 || !ip->has_transport)
+		return false;
+	return (ip->icmp_type >= MLD_LISTENER_QUERY && ip->icmp_type <= ND_NEIGHBOR_ADVERT) ||
+	       ip->icmp_type == MLD2_LISTENER_REPORT;
+}
+
+uint8_t drop_read_use(const struct dfw_packet_event *packet, struct dfw_addr *used)
 {
 	const struct wire_packet wire = wire_packet_read(packet);
-	const bool is_source = memcmp(&wire.ip.source, address, sizeof(*address)) == 0;
 
-	if (packet->event.direction != DFW_OUT)
-		return false;
-	switch (packet->event.reason) {
-	case DFW_REASON_SOURCE_ADDRESS:
-		return is_source;
-	case DFW_REASON_ARP_SPOOF:
-		return wire.arp_sender && addr_is_v4(address) &&
-		       memcmp(wire.arp_sender, address->bytes + 12, 4) == 0 &&
-		       memcmp(wire.arp_sender_mac, packet->event.mac, 6) == 0;
-	case DFW_REASON_ND_SPOOF:
-		if (wire.nd_target && wire.ip.icmp_type == ND_NEIGHBOR_ADVERT)
-			return memcmp(wire.nd_target, address, sizeof(*address)) == 0;
-		return is_source;
-	default:
-		return false;
+	*used = wire.ip.source;
+	if (wire.arp_sender) {
+		*used = (struct dfw_addr){.bytes = {[10] = 0xff, 0xff}};
+		if (memcmp(wire.arp_sender_mac, packet->event.mac, 6) == 0)
+			memcpy(used->bytes + 12, wire.arp_sender, 4);
+		return DFW_REASON_ARP_SPOOF;
 	}
+	if (!is_neighbour_message(&wire.ip))
+		return DFW_REASON_SOURCE_ADDRESS;
+	if (wire.nd_target && wire.ip.icmp_type == ND_NEIGHBOR_ADVERT)
+		memcpy(used, wire.nd_target, sizeof(*used));
+	return DFW_REASON_ND_SPOOF;
+}
+
+static bool is_spoofing_of(const struct dfw_packet_event *packet, const struct dfw_addr *address)
+{
+	struct dfw_addr used;
+
+	return packet->event.direction == DFW_OUT &&
+	       packet->event.reason == drop_read_use(packet, &used) &&
+	       memcmp(&used, address, sizeof(used)) == 0;
 }
 
 void drop_log_excuse(struct drop_log *log, const char *vport, const struct dfw_addr *address,

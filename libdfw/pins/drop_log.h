@@ -45,6 +45,9 @@ void drop_log_close(struct drop_log *log);
 void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
 		  const char *name, const struct dfw_packet_event *packet, bool harmless);
 
+/* Sets `used` to the address that a VM's packet claims, which is 0.0.0.0 for ARP in another MAC's
+ * name. Returns the reason that its drop has if the VM may not use that address. */
+uint8_t drop_read_use(const struct dfw_packet_event *packet, struct dfw_addr *used);
 /* The vport has learned the address. Its recent drops for using it were no spoofing, and get the
  * reason DFW_REASON_ADDRESS_PENDING. `since_us` is since 1970. */
 void drop_log_excuse(struct drop_log *log, const char *vport, const struct dfw_addr *address,

@@ -11,6 +11,8 @@
 
 #include <dfw/event.h>
 
+#define MLD2_LISTENER_REPORT 143 /* the ICMPv6 type, which <netinet/icmp6.h> lacks */
+
 struct wire_ip {
 	int family; /* AF_INET or AF_INET6; 0: there is no IP header */
 	struct dfw_addr source, destination;

@@ -146,6 +146,7 @@ static void handle_link_event(const struct link_event *event, void *data)
 {
 	struct devices *devices = data;
 	struct bridge_guard *guard = devices->editor->bridge_guard;
+	struct vport *vport;
 
 	guard->dirty = true;
 	if (event->moved && event->group == guard->group)
@@ -154,6 +155,9 @@ static void handle_link_event(const struct link_event *event, void *data)
 		gone(devices, event->ifindex);
 	else
 		seen(devices, event);
+	vport = vports_find_ifindex(devices->vports, event->ifindex);
+	if (vport)
+		vport->lacks_carrier = !event->running;
 }
 
 /* ---- All of them ----------------------------------------------------------------------------- */

@@ -20,11 +20,6 @@
 #define SEARCHES     2	/* rounds over a trunk's VLANs: without probes, then with them */
 #define SEARCH_VLANS 64 /* VLANs searched per second */
 
-static bool is_within(uint64_t then_ns, uint64_t limit_ns)
-{
-	return then_ns && monotonic_ns() - then_ns < limit_ns;
-}
-
 /* Finds or creates the evidence about one of the vport's addresses. That of former addresses stays
  * for as long as possible, since it tells `vport readiness` that the VM was entitled to them. */
 static struct kept_address *find_kept(struct vport *vport, const struct dfw_addr *address)
@@ -78,7 +73,7 @@ static bool may_ask_network(const struct vport *vport, const struct kept_address
 	       mac_of(vport, kept);
 }
 
-/* Whether the sibling may use the vport's learned addresses, as in sibling_owned(). */
+/* Whether the sibling may use the vport's addresses, as in sibling_owned(), and reports that. */
 static bool shares_addresses(const struct vport *vport, const struct vport *sibling)
 {
 	const struct dfw_vport_spaces *own = &vport->config.spaces, *its = &sibling->config.spaces;
@@ -208,6 +203,27 @@ void holdings_hear(struct learn *learn, struct vport *vport, const struct dfw_ev
 	default:
 		holdings_hint(vport, &kept->address);
 	}
+}
+
+void holdings_hear_for_others(struct learn *learn, const struct vport *hearer,
+			      const struct dfw_event *event)
+{
+	for (size_t i = 0; i < learn->vports->nr; i++) {
+		struct vport *vport = learn->vports->list[i];
+
+		if (vport->lacks_carrier && vm_has_learned(vport->spec, &event->key.local) &&
+		    specs_meet(vport->spec, hearer->spec))
+			holdings_hear(learn, vport, event);
+	}
+}
+
+/* Lets the other vports listen in this one's place, for the next seconds. */
+static void listen_elsewhere(struct learn *learn, struct vport *vport)
+{
+	vport->unheard_ns = monotonic_ns();
+	for (size_t i = 0; i < vport->spec->nr_learned; i++)
+		question_set(learn, 0, &vport->spec->learned[i], DFW_PROBE_UNHEARD,
+			     vport->unheard_ns + FRESH_NS);
 }
 
 enum holding_state holdings_challenge(struct vport *vport, const struct dfw_addr *address,
@@ -527,6 +543,9 @@ bool holdings_review(struct learn *learn, bool all)
 	for (size_t i = 0; i < learn->vports->nr; i++) {
 		struct vport *vport = learn->vports->list[i];
 
+		if (vport->ifindex && vport->lacks_carrier &&
+		    !is_within(vport->unheard_ns, SECOND_NS))
+			listen_elsewhere(learn, vport);
 		if ((!compares && !vport->is_unsettled) || spec_is_host(vport->spec))
 			continue;
 		for (size_t k = 0; compares && k < vport->spec->nr_learned; k++) {

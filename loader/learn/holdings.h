@@ -16,6 +16,9 @@ void holdings_begin(struct learn *learn, struct vport *vport, const struct claim
 bool holdings_confirm(struct learn *learn, struct vport *vport, const struct dfw_event *event);
 /* Takes another station's evidence about an address that the vport has learned. */
 void holdings_hear(struct learn *learn, struct vport *vport, const struct dfw_event *event);
+/* Likewise for the vports that have no carrier, and in whose place `hearer` has got it. */
+void holdings_hear_for_others(struct learn *learn, const struct vport *hearer,
+			      const struct dfw_event *event);
 /* Somebody has called a learned address, and may have found another station. */
 void holdings_hint(struct vport *vport, const struct dfw_addr *address);
 /* Another VM claims a learned address on this VLAN. Returns its state by the evidence since

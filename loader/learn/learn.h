@@ -14,16 +14,15 @@
 /* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
  * table of states and evidence; bpf/guard/claim.h is the datapath's part.
  *
+ *	learn.c		takes the evidence, and changes the vports
  *	seek.c		unknown addresses that somebody calls
- *	learn.c		claimed addresses
+ *	claims.c	claimed addresses
+ *	owners.c	the decision of a claim, and given addresses
  *	holdings.c	learned addresses: leased, answered, asked or silent
  *	refusals.c	refused and contested addresses
  *	questions.c	the questions to VMs and to the network
  *
- * When the datapath reports that a VM uses or probes for a new address, dfwd records a claim. It
- * waits until other owners of the address have had time to answer an ARP or ND query. Each MAC
- * (station) in the answers is then verified by unicast, with the same timeout. Then the vport gets
- * the address, or the claim is refused. All due claims share one update of the kernel's tables. */
+ * All due claims share one update of the kernel's tables. */
 
 #define LEARN_CLAIMS   1024
 #define LEARN_STATIONS 4
@@ -65,7 +64,6 @@ struct claim_decision {
 	bool owner_has_learned;
 	bool owner_is_sibling;
 	bool is_reserved;
-	bool is_defended; /* its holder has answered for it */
 };
 
 /* An address that dfwd has recently asked for by ARP or ND, or has moved to another vport. */
@@ -102,8 +100,28 @@ struct learn {
 	uint32_t revision;    /* the active one at that time */
 };
 
-/* Takes a DFW_EVENT_ADDRESS, or the event of a dropped packet. Ignores a claim if there are too
- * many; the VM will repeat it. */
+static inline struct vport *claimant(const struct learn *learn, const struct claim *claim)
+{
+	return learn->vports->slots[claim->slot];
+}
+
+static inline bool outcome_gains(enum claim_outcome outcome)
+{
+	return outcome == OUTCOME_LEARNED || outcome == OUTCOME_MOVED;
+}
+
+static inline bool guards_addresses(const struct vport *vport)
+{
+	return vport->config.profile.flags & DFW_PROFILE_GUARD_ADDRESS;
+}
+
+/* The addresses of a host's own vport are listed as learned, but count as given. */
+static inline bool vm_has_learned(const struct vport_spec *spec, const struct dfw_addr *address)
+{
+	return !spec_is_host(spec) && spec_has_learned(spec, address);
+}
+
+/* Takes a DFW_EVENT_ADDRESS, or the event of a dropped packet. */
 void learn_note(struct learn *learn, const struct dfw_event *event);
 /* Drops the claims and probes of a removed vport, which the next one in its slot would inherit. */
 void learn_forget(struct learn *learn, uint32_t slot);

@@ -38,6 +38,16 @@ uint64_t question_state(const struct learn *learn, uint32_t slot, const struct d
 	return 0;
 }
 
+void question_forget(const struct learn *learn, uint32_t slot, const struct dfw_addr *address,
+		     uint32_t kind)
+{
+	const struct dfw_probe_key key = {.address = *address, .slot = slot, .kind = kind};
+	int r = map_remove(learn->object->probes, &key);
+
+	if (r < 0)
+		log_errno(r, "cannot remove a probe for an address");
+}
+
 struct probe_search {
 	uint32_t slot;
 	LIST_OF(struct dfw_probe_key) found;
@@ -103,6 +113,11 @@ struct address_probe question_probe(const struct vport *vport, const struct dfw_
 	if (mac)
 		memcpy(probe.mac, mac, sizeof(probe.mac));
 	return probe;
+}
+
+struct address_probe claim_probe(const struct learn *learn, const struct claim *claim)
+{
+	return question_probe(claimant(learn, claim), &claim->address, claim->vlan, claim->mac);
 }
 
 static void check_asked(const struct vport *vport, int r)

@@ -17,6 +17,13 @@
 /* How long a client may probe for duplicates of its new address (RFC 5227 1.1). */
 #define PROBING_NS (15 * SECOND_NS)
 #define MOVES_NS   (180 * SECOND_NS) /* how long the moves of an address are counted */
+#define MOVES_MAX  5		     /* moves within that time, as for MACs in RFC 7432 15.1 */
+
+/* Whether the time, of which 0 means never, is less than `limit_ns` ago. */
+static inline bool is_within(uint64_t then_ns, uint64_t limit_ns)
+{
+	return then_ns && monotonic_ns() - then_ns < limit_ns;
+}
 
 static inline bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 {
@@ -35,12 +42,15 @@ static inline struct space_address address_on(const struct vport *vport, uint16_
 bool question_is_sibling_mac(const struct learn *learn, const struct vport *vport,
 			     const uint8_t mac[6]);
 
-/* Sets the DFW_PROBE_* state of a question. `kind` is DFW_PROBE_OF_VM or DFW_PROBE_TO_VM. */
+/* Sets the state of a question. `kind` is that of struct dfw_probe_key. */
 void question_set(const struct learn *learn, uint32_t slot, const struct dfw_addr *address,
 		  uint32_t kind, uint64_t state);
 /* Returns that state, or 0 if the map has none. */
 uint64_t question_state(const struct learn *learn, uint32_t slot, const struct dfw_addr *address,
 			uint32_t kind);
+/* Removes one question, if the map has it. */
+void question_forget(const struct learn *learn, uint32_t slot, const struct dfw_addr *address,
+		     uint32_t kind);
 /* Removes all questions of the slot. */
 void question_forget_all(const struct learn *learn, uint32_t slot);
 
@@ -52,6 +62,8 @@ void question_sweep_recent(struct learn *learn);
 /* Describes an ARP or ND query. `mac` is the VM's, and may be NULL for a query to the VM itself. */
 struct address_probe question_probe(const struct vport *vport, const struct dfw_addr *address,
 				    uint16_t vlan, const uint8_t *mac);
+/* Describes the query for a claimed address. */
+struct address_probe claim_probe(const struct learn *learn, const struct claim *claim);
 /* Asks the VM by an ordinary request, which a guest with rp_filter may ignore. */
 void question_ask_plainly(const struct learn *learn, const struct vport *vport,
 			  const struct dfw_addr *address, uint16_t vlan);

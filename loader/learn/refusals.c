@@ -8,10 +8,11 @@
 #include "loader/learn/questions.h"
 #include "loader/learn/refusals.h"
 
-#define FAILOVER_NS   (2 * SECOND_NS) /* how long the previous master may still hold an address */
-#define PROBLEM_NS    (3 * SECOND_NS) /* from then on a refusal is a problem */
-#define EAGER_NS      (SECOND_NS / 4) /* the interval of questions until then */
-#define PATIENT_NS    SECOND_NS	      /* and afterwards */
+#define FAILOVER_NS   (2 * SECOND_NS)  /* how long the previous master may still hold an address */
+#define WARNING_NS    (3 * SECOND_NS)  /* from then on a refusal is a problem */
+#define ERROR_NS      (30 * SECOND_NS) /* and one that no handover of an address explains */
+#define EAGER_NS      (SECOND_NS / 4)  /* the interval of questions until it is a problem */
+#define PATIENT_NS    SECOND_NS	       /* and afterwards */
 #define REFUSALS_EACH DFW_VPORT_ADDRESSES /* of one vport */
 #define SURPLUS_EACH  8			  /* those of them that may be for lack of room */
 #define LISTED_EACH   4			  /* the conflicts of one vport that `status` describes */
@@ -44,7 +45,7 @@ bool refusals_have(const struct learn *learn, uint32_t slot, const struct dfw_ad
 
 static bool is_problem(const struct refusal *refusal)
 {
-	return refusal->used_ns - refusal->first_ns >= PROBLEM_NS;
+	return refusal->used_ns - refusal->first_ns >= WARNING_NS;
 }
 
 /* Returns NULL if the vport has too many refusals. */
@@ -61,6 +62,8 @@ static struct refusal *new_refusal(struct learn *learn, const struct claim *clai
 	refusal = list_push(NULL, &learn->refusals);
 	refusal->first_ns = refusal->used_ns = refusal->mac_ns = claim->begun_ns;
 	memcpy(refusal->mac, claim->mac, sizeof(refusal->mac));
+	refusal->is_contested = question_state(learn, claim->slot, &claim->address,
+					       DFW_PROBE_USE) == DFW_USE_CONTESTED;
 	return refusal;
 }
 
@@ -70,6 +73,7 @@ bool refusals_add(struct learn *learn, const struct claim *claim,
 	struct refusal *refusal = find_refusal(learn, claim->slot, &claim->address);
 	const bool is_news =
 		!refusal || !claim->is_retry || refusal->decision.outcome != decision->outcome;
+	const bool is_defended = claim->taken || claim->learner == HOLDING_ANSWERED;
 
 	if (!refusal)
 		refusal = new_refusal(learn, claim, decision->outcome == OUTCOME_LIMIT);
@@ -77,8 +81,10 @@ bool refusals_add(struct learn *learn, const struct claim *claim,
 		return true;
 	refusal->claim = *claim;
 	refusal->decision = *decision;
-	if (decision->is_defended && claim->begun_ns >= refusal->mac_ns + FAILOVER_NS)
+	if (is_defended && claim->begun_ns >= refusal->mac_ns + FAILOVER_NS)
 		refusal->is_contested = true;
+	question_set(learn, claim->slot, &claim->address, DFW_PROBE_USE,
+		     refusal->is_contested ? DFW_USE_CONTESTED : DFW_USE_REFUSED);
 	if (!is_problem(refusal))
 		refusal->due_ns = 0;
 	return is_news;
@@ -99,7 +105,7 @@ static const struct remote_vport *remote_holder(const struct learn *learn,
 						const struct refusal *refusal)
 {
 	const struct claim *claim = &refusal->claim;
-	const struct vport *vport = learn->vports->slots[claim->slot];
+	const struct vport *vport = claimant(learn, claim);
 	const uint64_t space = address_on(vport, claim->vlan, &claim->address).space;
 	struct claim_search search = {
 		.key = claim_of_prefix(space, &claim->address, DFW_ADDR_BITS)};
@@ -117,8 +123,7 @@ static void remind_holder(struct learn *learn, const struct vport *vport,
 			  const struct refusal *refusal)
 {
 	const struct claim *claim = &refusal->claim;
-	const struct address_probe probe =
-		question_probe(vport, &claim->address, claim->vlan, claim->mac);
+	const struct address_probe probe = claim_probe(learn, claim);
 	struct vport *holder = local_holder(learn, refusal);
 
 	if (holder)
@@ -156,7 +161,7 @@ bool refusals_uphold(struct learn *learn, const struct vport *vport, const struc
 static bool goes_on(struct learn *learn, struct refusal *refusal)
 {
 	const struct claim *claim = &refusal->claim;
-	const struct vport *vport = learn->vports->slots[claim->slot];
+	const struct vport *vport = claimant(learn, claim);
 	const uint64_t now = monotonic_ns();
 
 	if (!vport || spec_has(vport->spec, &claim->address))
@@ -171,25 +176,33 @@ static bool goes_on(struct learn *learn, struct refusal *refusal)
 	return true;
 }
 
+/* Removes the refusal, and puts the last one into its place. */
+static void end_refusal(struct learn *learn, struct refusal *refusal)
+{
+	question_forget(learn, refusal->claim.slot, &refusal->claim.address, DFW_PROBE_USE);
+	*refusal = learn->refusals.items[--learn->refusals.nr];
+}
+
 void refusals_tick(struct learn *learn)
 {
-	size_t nr = 0;
+	for (size_t i = learn->refusals.nr; i-- > 0;)
+		if (!goes_on(learn, &learn->refusals.items[i]))
+			end_refusal(learn, &learn->refusals.items[i]);
+}
 
-	list_for_each (refusal, &learn->refusals)
-		if (goes_on(learn, refusal))
-			learn->refusals.items[nr++] = *refusal;
-	learn->refusals.nr = nr;
+void refusals_forget(struct learn *learn, uint32_t slot)
+{
+	for (size_t i = learn->refusals.nr; i-- > 0;)
+		if (learn->refusals.items[i].claim.slot == slot)
+			end_refusal(learn, &learn->refusals.items[i]);
 }
 
 void refusals_drop(struct learn *learn, uint32_t slot, const struct dfw_addr *address)
 {
-	size_t nr = 0;
+	struct refusal *refusal = find_refusal(learn, slot, address);
 
-	list_for_each (refusal, &learn->refusals)
-		if (refusal->claim.slot != slot ||
-		    (address && !same_address(&refusal->claim.address, address)))
-			learn->refusals.items[nr++] = *refusal;
-	learn->refusals.nr = nr;
+	if (refusal)
+		end_refusal(learn, refusal);
 }
 
 /* ---- Problems -------------------------------------------------------------------------------- */
@@ -241,16 +254,15 @@ static const char *describe_refusal(const struct learn *learn, struct arena *are
 		vm, address, describe_holder(learn, arena, refusal), handover);
 }
 
-static struct string_list list_refused(const struct learn *learn, struct arena *arena,
-				       const struct vport *vport)
+static const char *describe_surplus(struct arena *arena, const struct vport *vport,
+				    const struct refusal *refusal)
 {
-	struct string_list texts = {};
+	char address[ADDR_TEXT_LEN];
 
-	list_for_each (refusal, &learn->refusals)
-		if (refusal->claim.slot == vport->slot && is_problem(refusal) &&
-		    refusal->decision.outcome != OUTCOME_LIMIT)
-			*list_push(arena, &texts) = describe_refusal(learn, arena, vport, refusal);
-	return texts;
+	return arena_printf(arena,
+			    "it has learned %zu addresses, and has no room for others, such as %s: "
+			    "raise max-learned, or give it a prefix",
+			    vport->spec->nr_learned, addr_format(&refusal->claim.address, address));
 }
 
 static struct string_list list_rivals(struct arena *arena, const struct vport *vport)
@@ -260,7 +272,7 @@ static struct string_list list_rivals(struct arena *arena, const struct vport *v
 	struct string_list texts = {};
 
 	for (size_t i = 0; i < spec->nr_learned; i++) {
-		const uint8_t *rival = holdings_rival(vport, &spec->learned[i], PROBLEM_NS);
+		const uint8_t *rival = holdings_rival(vport, &spec->learned[i], WARNING_NS);
 
 		if (rival)
 			*list_push(arena, &texts) = arena_printf(
@@ -287,48 +299,32 @@ static void add_texts(struct arena *arena, struct string_map *map, const struct 
 					      strings_joined(arena, &texts, "; ")};
 }
 
-struct string_map refusals_lasting(const struct learn *learn, struct arena *arena)
+static void describe_vport(const struct learn *learn, struct arena *arena,
+			   const struct vport *vport, struct address_problems *problems)
 {
-	struct string_map map = {};
-
-	for (size_t i = 0; i < learn->vports->nr; i++) {
-		const struct vport *vport = learn->vports->list[i];
-
-		add_texts(arena, &map, vport, list_refused(learn, arena, vport));
-	}
-	return map;
-}
-
-struct string_map refusals_conflicts(const struct learn *learn, struct arena *arena)
-{
-	struct string_map map = {};
-
-	for (size_t i = 0; i < learn->vports->nr; i++) {
-		const struct vport *vport = learn->vports->list[i];
-
-		add_texts(arena, &map, vport, list_rivals(arena, vport));
-	}
-	return map;
-}
-
-struct string_map refusals_surplus(const struct learn *learn, struct arena *arena)
-{
-	struct string_map surplus = {};
-	char address[ADDR_TEXT_LEN];
+	struct string_list refused = {}, conflicts = list_rivals(arena, vport), surplus = {};
 
 	list_for_each (refusal, &learn->refusals) {
-		const struct vport *vport = learn->vports->slots[refusal->claim.slot];
+		const bool lasts = refusal->used_ns - refusal->first_ns >= ERROR_NS;
 
-		if (!vport || refusal->decision.outcome != OUTCOME_LIMIT || !is_problem(refusal) ||
-		    string_map_get(&surplus, vport->spec->name))
+		if (refusal->claim.slot != vport->slot || !is_problem(refusal))
 			continue;
-		*list_push(arena, &surplus) = (struct string_entry){
-			arena_strdup(arena, vport->spec->name),
-			arena_printf(arena,
-				     "it has learned %zu addresses, and has no room for others, "
-				     "such as %s: raise max-learned, or give it a prefix",
-				     vport->spec->nr_learned,
-				     addr_format(&refusal->claim.address, address))};
+		if (refusal->decision.outcome != OUTCOME_LIMIT)
+			*list_push(arena, lasts ? &conflicts : &refused) =
+				describe_refusal(learn, arena, vport, refusal);
+		else if (!surplus.nr)
+			*list_push(arena, &surplus) = describe_surplus(arena, vport, refusal);
 	}
-	return surplus;
+	add_texts(arena, &problems->refused, vport, refused);
+	add_texts(arena, &problems->conflicts, vport, conflicts);
+	add_texts(arena, &problems->surplus, vport, surplus);
+}
+
+struct address_problems refusals_describe(const struct learn *learn, struct arena *arena)
+{
+	struct address_problems problems = {};
+
+	for (size_t i = 0; i < learn->vports->nr; i++)
+		describe_vport(learn, arena, learn->vports->list[i], &problems);
+	return problems;
 }

@@ -18,14 +18,19 @@ bool refusals_have(const struct learn *learn, uint32_t slot, const struct dfw_ad
 bool refusals_uphold(struct learn *learn, const struct vport *vport, const struct dfw_event *event);
 /* Asks the due questions, and drops the refusals that are over. */
 void refusals_tick(struct learn *learn);
-/* Drops the refusal of this address, or for NULL all those of the vport. */
+/* Drops all refusals of the vport. */
+void refusals_forget(struct learn *learn, uint32_t slot);
+/* Drops the refusal of this address, if there is one. */
 void refusals_drop(struct learn *learn, uint32_t slot, const struct dfw_addr *address);
 
-/* Returns a text for each vport whose VM has been refused addresses for some seconds. */
-struct string_map refusals_lasting(const struct learn *learn, struct arena *arena);
-/* Likewise for each vport whose learned addresses another machine holds, too. */
-struct string_map refusals_conflicts(const struct learn *learn, struct arena *arena);
-/* Likewise for each vport that has no room for addresses of its VM. */
-struct string_map refusals_surplus(const struct learn *learn, struct arena *arena);
+/* Each map has a text by the name of a vport. */
+struct address_problems {
+	struct string_map refused;   /* its VM has been refused addresses for some seconds */
+	struct string_map conflicts; /* that lasts, or another machine holds its addresses, too */
+	struct string_map surplus;   /* it has no room for addresses of its VM */
+};
+
+/* Describes the refused and contested addresses for `status`. */
+struct address_problems refusals_describe(const struct learn *learn, struct arena *arena);
 
 #endif

@@ -137,7 +137,7 @@ static bool seek_here(struct learn *learn, struct space_address sought)
 	    addr_is_link_local6(&sought.address))
 		return false;
 	recent = question_recent(learn, sought);
-	if (recent->sought_ns && now - recent->sought_ns < ADDRESS_NS)
+	if (is_within(recent->sought_ns, ADDRESS_NS))
 		return false;
 	recent->sought_ns = now;
 	if (is_known(learn, sought))

@@ -249,6 +249,8 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 		config->flags |= DFW_VPORT_LINK_LOCAL;
 	if (vport_of_spec(spec).only_learned)
 		config->flags |= DFW_VPORT_ONLY_LEARNED;
+	if (spec->vm[0])
+		config->flags |= DFW_VPORT_OF_VM;
 	/* `addresses` ends with the learned ones. */
 	for (size_t i = spec->nr_addresses - spec->nr_learned; i < spec->nr_addresses; i++)
 		config->address_flags[i] |= DFW_ADDRESS_LEARNED;

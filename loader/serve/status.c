@@ -192,6 +192,7 @@ static struct string_map read_hook_warnings(const struct dfwd *d, struct arena *
 static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *status)
 {
 	const struct realised *realised = &d->realised;
+	const struct address_problems addresses = refusals_describe(&d->learn, arena);
 	int r;
 
 	*status = (struct dfwd_status){
@@ -229,9 +230,9 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.overridden = vm_notices_overridden(d->instance.db, arena),
 		.missed = vm_notices_missed(d->instance.db, arena),
 		.without_address = list_without_address(d, arena),
-		.address_conflicts = refusals_conflicts(&d->learn, arena),
-		.refused_addresses = refusals_lasting(&d->learn, arena),
-		.surplus_addresses = refusals_surplus(&d->learn, arena),
+		.address_conflicts = addresses.conflicts,
+		.refused_addresses = addresses.refused,
+		.surplus_addresses = addresses.surplus,
 		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),

@@ -24,11 +24,10 @@
 #include "loader/state/vports.h"
 #include "policy/followed.h"
 
-#define ETHERTYPE_IP6	     0x86dd
-#define ETHERTYPE_RARP	     0x8035
-#define MLD2_LISTENER_REPORT 143
-#define DHCP6_SERVER_PORT    547
-#define LEARNING_US	     3000000 /* the longest that learning takes, in a failover */
+#define ETHERTYPE_IP6	  0x86dd
+#define ETHERTYPE_RARP	  0x8035
+#define DHCP6_SERVER_PORT 547
+#define LEARNING_US	  3000000 /* the longest that learning takes, in a failover */
 
 enum start_up_kind {
 	START_UP_OTHER,
@@ -243,11 +242,41 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 	return !remote_vports_owner(watchdog->remote, &used, vport->spec);
 }
 
-static void take_drop(void *watchdog, const struct event_view *view)
+static bool vm_has(const struct vports *vports, const struct vport *vport,
+		   const struct dfw_addr *address)
 {
-	if (drops && view->packet && view->event->reason != DFW_REASON_PASSED)
-		drop_log_add(drops, view->time_us, view->vport, view->rule, view->name,
-			     view->packet, is_harmless(watchdog, view->packet));
+	EACH_SIBLING (vports, vport, sibling)
+		if (spec_has(sibling->spec, address))
+			return true;
+	return spec_has(vport->spec, address);
+}
+
+/* The datapath takes the first use of any address for learning. In the log it is spoofing until
+ * the address is learned, so that even a single forged packet is listed as such. */
+static uint8_t logged_reason(const struct vports *vports, const struct dfw_packet_event *packet)
+{
+	const struct dfw_event *event = &packet->event;
+	const struct vport *vport = vports->slots[event->slot];
+	struct dfw_addr used;
+	uint8_t spoofing;
+
+	if (!vport || event->reason != DFW_REASON_ADDRESS_PENDING || event->direction != DFW_OUT)
+		return event->reason;
+	spoofing = drop_read_use(packet, &used);
+	return vm_has(vports, vport, &used) ? event->reason : spoofing;
+}
+
+static void take_drop(void *part, const struct event_view *view)
+{
+	const struct drop_recorder *recorder = part;
+	struct dfw_packet_event packet;
+
+	if (!drops || !view->packet || view->event->reason == DFW_REASON_PASSED)
+		return;
+	packet = *view->packet;
+	packet.event.reason = logged_reason(recorder->vports, &packet);
+	drop_log_add(drops, view->time_us, view->vport, view->rule, view->name, &packet,
+		     is_harmless(recorder, &packet));
 }
 
 /* Linux answers for a new address on all NICs of its VM. */

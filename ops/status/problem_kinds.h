@@ -78,8 +78,8 @@
 	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
 	  "with learn-addresses, it is enough that the VM uses it") \
 	X(ADDRESS_CONFLICT, "address-conflict", true, \
-	  "change the address in the VM or in the other machine; if that is another NIC of the " \
-	  "VM, give its vport the same --vm") \
+	  "change the address in one of the two machines; give it to both by --shared-ip if they " \
+	  "share it, or give both vports the same --vm if they are NICs of one VM") \
 	X(ADDRESS_REFUSED, "address-refused", false, \
 	  "change the address in one of the two machines; give it to both by --shared-ip if they " \
 	  "share it, or put them into separate networks") \

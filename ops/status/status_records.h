@@ -135,7 +135,7 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	F(covered_vport_list, covered, VIEWER, "the guests whose own addresses are blocked",       \
 	  .omit_empty = true)                                                                      \
 	F(string_map, address_conflicts, VIEWER,                                                   \
-	  "by vport: the learned addresses that another machine uses too", .omit_empty = true)     \
+	  "by vport: the addresses of its VM that another machine uses too", .omit_empty = true)   \
 	F(string_map, refused_addresses, VIEWER, "by vport: the addresses that its VM is refused", \
 	  .omit_empty = true)                                                                      \
 	F(string_map, surplus_addresses, VIEWER,                                                   \

@@ -11,6 +11,7 @@
  * Usage: world_addresses [SEED [STEPS]]
  */
 #define TAPS 4
+#include "common/base/clock.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
@@ -20,7 +21,8 @@
 #define FORWARDED   99 /* a stranger behind the guest with proxy ARP */
 #define OUTSIDE	    (-1)
 #define FAILOVER_MS 3000
-#define CONFLICT_MS 7000 /* until a conflict is reported, or has ended */
+#define CONFLICT_MS 7000  /* until a conflict is reported, or has ended */
+#define ERROR_MS    30000 /* until a refusal makes `status` fail */
 
 enum { ARP_REQUEST = 1, ARP_REPLY = 2, SOLICITATION = 135, ADVERTISEMENT = 136 };
 
@@ -54,6 +56,8 @@ static const struct nic {
 static const int floating[] = {100, 101, 102, 200, 201};
 /* By address: the NIC that has taken it first, and that of a clone. */
 static const struct nic *firsts[256], *seconds[256];
+/* By address: when its present conflict has begun, and when its clone last woke. */
+static uint64_t cloned_ns[256], woken_ns[256];
 
 static struct sent {
 	struct frame frame;
@@ -345,16 +349,25 @@ static void check_owners(void)
 			       stations[firsts[address]->station].name);
 }
 
+static uint64_t ms_since(uint64_t then_ns)
+{
+	return (monotonic_ns() - then_ns) / 1000000;
+}
+
 static void check_status(void)
 {
 	const bool is_green = runs("status");
-	bool has_stolen_tags = false;
+	bool must_fail = false, may_fail = false;
 
 	for (size_t i = 0; i < ARRAY_SIZE(floating); i++) {
 		const int address = floating[i];
 		const struct nic *both[] = {firsts[address], seconds[address]};
+		const uint64_t since_ns = MAX(cloned_ns[address], woken_ns[address]);
 
-		has_stolen_tags |= both[1] && both[1]->host == OUTSIDE;
+		/* A machine outside has the VM's tags, and a refused VM has no network. */
+		must_fail |= both[1] && (both[1]->host == OUTSIDE ||
+					 ms_since(since_ns) > ERROR_MS + CONFLICT_MS);
+		may_fail |= both[1] && ms_since(cloned_ns[address]) >= ERROR_MS;
 		CHECK(or_show(has_words(printed, text_of(address)) == (both[1] != NULL),
 			      text_of(address)));
 		for (size_t k = 0; both[1] && k < ARRAY_SIZE(both); k++)
@@ -362,7 +375,7 @@ static void check_status(void)
 				CHECK(or_show(has_words(printed, stations[both[k]->station].name),
 					      "status"));
 	}
-	CHECK(or_show(is_green != has_stolen_tags, "status"));
+	CHECK(or_show(is_green ? !must_fail : must_fail || may_fail, "status"));
 }
 
 /* ---- Steps ----------------------------------------------------------------------------------- */
@@ -441,6 +454,7 @@ static void releases(int address)
 static void is_cloned(int address)
 {
 	seconds[address] = draw_nic(firsts[address]);
+	cloned_ns[address] = monotonic_ns();
 	tell(seconds[address], "clones", address);
 	announce(seconds[address], address);
 	live(CONFLICT_MS);
@@ -469,8 +483,10 @@ static void wakes(int station)
 	for (int address = 1; address < 256; address++) {
 		if (firsts[address] && firsts[address]->station == station)
 			announce(firsts[address], address);
-		if (seconds[address] && seconds[address]->station == station)
+		if (seconds[address] && seconds[address]->station == station) {
 			announce(seconds[address], address);
+			woken_ns[address] = monotonic_ns();
+		}
 	}
 }
 
@@ -555,6 +571,26 @@ static void test_cases(void)
 		CHECK(runs("drops --all --last 500"));
 		CHECK(or_show(has_words(printed, "address-pending"), "drops"));
 		CHECK(or_show(!has_words(printed, "spoof"), "drops"));
+		CHECK(runs("stats nic1"));
+		CHECK(or_show(has_words(printed, "address-pending"), "stats"));
+		CHECK(or_show(!has_words(printed, "spoof"), "stats"));
+	}
+	TEST("...but a single forged packet is")
+	{
+		announce(&nics[2], 8);
+		CHECK(!may_send(&nics[2], 77));
+		live(FAILOVER_MS);
+		CHECK(runs("drops --vport nic3"));
+		CHECK(or_show(has_words(printed, "10.77.0.8*arp-spoof*10.77.0.77*source-address"),
+			      "drops"));
+	}
+	TEST("a VM may use the address that one NIC is given on its other NIC, and no other VM may")
+	{
+		CHECK(runs("vport set nic2 --learn --ip +10.77.0.60 --ip +fd77::a0"));
+		firsts[60] = firsts[160] = &nics[1];
+		live(FAILOVER_MS);
+		CHECK(belongs_to(60, 0) && belongs_to(160, 0));
+		CHECK(!may_send(&nics[2], 60) && !may_send(&nics[2], 160));
 	}
 	TEST("traffic moves no address between the NICs of a VM")
 	{
@@ -590,6 +626,7 @@ static void test_cases(void)
 		announce(&nics[0], 100);
 		live(FAILOVER_MS);
 		seconds[100] = &nics[6];
+		cloned_ns[100] = monotonic_ns();
 		announce(&nics[6], 100);
 		live(CONFLICT_MS);
 		CHECK(runs("status"));
@@ -600,6 +637,26 @@ static void test_cases(void)
 		CHECK(runs("drops --vport nic7 --verbose"));
 		CHECK(or_show(has_words(printed, "10.77.0.100 of nic1*arp-spoof*belongs to nic1"),
 			      "drops"));
+	}
+	TEST("a conflict that lasts makes `status` fail")
+	{
+		live(ERROR_MS);
+		CHECK(!runs("status"));
+		CHECK(or_show(has_words(printed, "address-conflict*VM eve is refused"), "status"));
+	}
+	TEST("a quiet clone gains nothing if its dfwd restarts while the holder reboots")
+	{
+		stations[0].is_silent = true;
+		on(nics[6].host);
+		CHECK(dfwd_restarts());
+		cloned_ns[100] = monotonic_ns();
+		live(CONFLICT_MS);
+		transmit(JUDGE_NIC, request(judge(100), 100, false));
+		live(FAILOVER_MS);
+		check_owners();
+		check_status();
+		wakes(0);
+		live(FAILOVER_MS);
 	}
 }
 

@@ -282,6 +282,8 @@ static void try_learn(bool allowed)
 	frame_arp(&probe, 1, vm.mac, nobody.ip4, everyone.mac, behind.ip4);
 	PASSES_IF(allowed, out(probe), "arp-spoof");
 	PASSES_IF(allowed, in(offer(&peer, &behind, false)), "default");
+	CHECK_TEXT(out(arp(&behind, &peer, 1)), allowed ? "address-pending" : "arp-spoof");
+	host_now_ns += CLAIM_PENDING_NS;
 	CHECK_TEXT(out(arp(&behind, &peer, 1)), "arp-spoof");
 	/* dfwd has heard no answer. */
 	host_map_update(&probes, &key, &(uint64_t){DFW_PROBE_FREE}, BPF_ANY);

@@ -193,6 +193,14 @@ static void test_migration(void)
 			CHECK(goes_on() == upgrades);
 		}
 	}
+	TEST("an arriving NIC of a VM takes a flow whose address may be a sibling's")
+	{
+		struct dfw_exchange copy = established;
+
+		begin(WEB, DFW_VPORT_HELD | DFW_VPORT_OF_VM);
+		copy.key.local.bytes[15]++;
+		CHECK(put(copy) == DONE);
+	}
 	TEST("a vport takes no flow of a foreign address, and no invalid state")
 	{
 		struct dfw_exchange copy = established;

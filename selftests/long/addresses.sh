@@ -11,7 +11,7 @@ for needed in "dnsmasq dnsmasq-base" "dhcpcd dhcpcd-base" "keepalived keepalived
 done
 NETWORKD=/lib/systemd/systemd-networkd
 [[ -x $NETWORKD ]] || skip_all "needs systemd-networkd"
-VIRTUAL=10.77.0.200 STRANGER=203.0.113.5
+VIRTUAL=10.77.0.200 SPARE=10.77.0.201 STRANGER=203.0.113.5
 
 # vm1 runs dhcpcd, vm2 networkd, vm3 is their server, and vm4 a guest without rights.
 # plain_vm HOST N TAG
@@ -117,6 +117,18 @@ reused() {
         no_ping "$WIRE" "${VM_IP[3]}" -c 2 -i 0.3 -I "${VM_IP[1]}"
 }
 it "a machine outside gets no tag with a lease that a VM has left" reused
+
+link_down() {
+    ip -n "${VM[1]}" addr add $SPARE/24 dev eth0 && until_true 30 is_served "${VM[1]}" $SPARE &&
+        ip -n "${VM[1]}" link set eth0 down && ip -n "$WIRE" addr add $SPARE/24 dev w0 &&
+        until_true 30 has_lost_spare && no_ping "$WIRE" "${VM_IP[3]}" -c 2 -i 0.3 -I $SPARE
+}
+has_lost_spare() {
+    ip -n "$WIRE" neigh flush dev w0
+    is_served "$WIRE" $SPARE >/dev/null
+    grep -q "vm1: address $SPARE has ended: .* another machine does" "${HOST_LOG[a]}"
+}
+it "...nor with the address of a VM whose link is down" link_down
 
 # The second NIC's subnet is reached only through the first.
 second_nic() {

@@ -139,6 +139,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		.moved = netlink_find(link, IFLA_NEW_IFINDEX),
 		.ethernet = info->ifi_type == ARPHRD_ETHER,
 		.up = info->ifi_flags & IFF_UP,
+		.running = info->ifi_flags & IFF_RUNNING,
 		.tap = strcmp(kind, "tun") == 0,
 		.reversed = strcmp(kind, "macvtap") == 0 || strcmp(kind, "macvlan") == 0,
 		.promiscuous = info->ifi_flags & IFF_PROMISC,

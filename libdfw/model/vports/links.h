@@ -27,6 +27,7 @@ struct link_event {
 	uint8_t mac[6];
 	bool ethernet;
 	bool up;	    /* IFF_UP */
+	bool running;	    /* IFF_RUNNING: it is up, and has a carrier */
 	bool tap;	    /* a program such as QEMU is behind it */
 	bool reversed;	    /* ingress goes to the guest and egress comes from it: a macvtap */
 	bool promiscuous;   /* IFF_PROMISC, which a packet capture does not set */
