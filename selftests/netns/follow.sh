@@ -92,7 +92,9 @@ no_generation() {
     local before
     before=$(generation)
     guest 1 shop app-shop && becomes '.tags.app == "shop"' vport show web &&
-        ctl vport set web --tag app=other >/dev/null &&
+        ctl vport set web --tag app=other >/dev/null 2>&1 &&
+        becomes '.tags.app == "other"' vport show web &&
+        ctl vport set web --tag -app >/dev/null &&
         becomes '.tags.app == "shop"' vport show web && (($(generation) == before)) ||
         because "${FAIL_REASON:-there is a new generation}"
 }
