@@ -64,21 +64,20 @@ vm() {
         has web1:1 '["tap100i1",["bc:24:11:00:77:11"],[],'"$TAGS]"
 }
 it "a VM has a vport for each NIC, by its configuration" vm
+vlans_are() {
+    [[ $(ctl -j vport show "$1" | jq -c .vlans) == "$2" ]] || because "$(ctl vport show "$1")"
+}
 trunks() {
-    vlans_are() {
-        [[ $(ctl -j vport show "$1" | jq -c .vlans) == "$2" ]] || because "$(ctl vport show "$1")"
-    }
     vlans_are web1 '[]' && vlans_are web1:1 '[10,20]' &&
         sed -i 's/trunks=10;20/trunks=2;100-4094/' "$TMP/pve/qemu-server/100.conf" &&
         hook 100 pre-start && vlans_are web1:1 '[2,"100-4094"]'
 }
 it "the trunks of a NIC are the VLANs of its vport, also after a change" trunks
 no_trunks() {
-    not grep -q VLANs "$TMP/out" && sed -i 's/,trunks=[^,]*//' "$TMP/pve/qemu-server/100.conf" &&
-        hook 100 pre-start && grep -q "web1:1 keeps its VLANs 2,100-4094" "$TMP/out" ||
-        because "$(cat "$TMP/out")"
+    sed -i 's/,trunks=[^,]*//' "$TMP/pve/qemu-server/100.conf" && hook 100 pre-start &&
+        vlans_are web1:1 '[]'
 }
-it "the hook names the VLANs that stay when a NIC has lost its trunks" no_trunks
+it "a NIC that has lost its trunks loses those VLANs" no_trunks
 container() {
     hook 101 pre-start && has db1 '["veth101i0",["bc:24:11:00:77:02"],["10.77.0.2"],{}]' ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
