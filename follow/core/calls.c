@@ -70,6 +70,8 @@ static int fail_by_reply(enum dfw_status status, const json_t *reply)
 		return fail(-ECONNREFUSED, "%s", text);
 	if (reply_code(reply) == ERROR_POLICY_LAGS)
 		return fail(-ESTALE, "%s", text);
+	if (reply_code(reply) == ERROR_VPORT_MOVING)
+		return with_code(CODED(VPORT_MOVING), fail(-EAGAIN, "%s", text));
 	if (error_is_transient(reply_code(reply)))
 		return fail(-EAGAIN, "%s", text);
 	if (in_policy || reply_code(reply) == ERROR_LIMIT || reply_code(reply) == ERROR_NO_MEMORY)

@@ -209,6 +209,9 @@ static int reconcile_one(struct vport_pass *pass, const struct nic *nic)
 		return r;
 	if (r == -EAGAIN)
 		pass->must_repeat = true;
+	/* The vport was handed over after this pass had read it. Its new host writes the change. */
+	if (r == -EAGAIN && failure_error(r).code == ERROR_VPORT_MOVING)
+		return 0;
 	if (r == VPORT_NOT_NEEDED)
 		return 0;
 	if (r == 0 && nic->same_mac)

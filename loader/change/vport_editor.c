@@ -746,12 +746,13 @@ int vport_may_change(const struct vport *vport, const struct vport_spec *spec)
 	rest->found = vport->spec->found;
 	if (spec_equal(rest, vport->spec))
 		return 0;
-	return with_code(CODED(VPORT_MOVING, .vport = spec->name),
-			 fail(-EBUSY,
-			      "vport %s is handed over to another host, so the change would be "
-			      "lost: make it "
-			      "on the vport's new host, or after `migrate rollback`",
-			      spec->name));
+	return with_code(
+		CODED(VPORT_MOVING, .vport = spec->name),
+		fail_quietly(
+			-EBUSY,
+			"vport %s is handed over to another host, so the change would be lost: "
+			"make it on the vport's new host, or after `migrate rollback`",
+			spec->name));
 }
 
 int vport_check_release(const struct vport *vport, const struct vport_spec *spec,
