@@ -121,13 +121,16 @@ DFW_STEP bool dns_note_store(const struct packet *p, const struct dns_stream *st
 	return note_store(p);
 }
 
-/* Reads a part of the unfinished message back into the buffer. Returns false if it is lost. */
-static __always_inline bool dns_part_load(const struct packet *p, struct dns_stream *stream,
-					  __u32 part)
+/* Reads a part of the unfinished message back into the buffer. Returns false if it is lost. As a
+ * global function it is verified once, and not for each part. */
+DFW_STEP bool dns_part_load(const struct packet *p, struct dns_stream *stream, __u32 part)
 {
-	const struct dfw_note *note = dns_note_load(p, p->direction, part);
 	__u32 needed = (part + 1) * DFW_NOTE_BYTES;
+	const struct dfw_note *note;
 
+	if (!p || !stream)
+		return false;
+	note = dns_note_load(p, p->direction, part);
 	if (!note)
 		return false;
 	if (needed > stream->stored)
@@ -232,13 +235,12 @@ DFW_STEP bool dns_stream_find(struct packet *p, const struct dfw_vport_config *c
 
 /* Skips the segment's bytes that were read before, and loads the unfinished message. Returns false
  * if there is nothing to read. */
-DFW_STEP bool dns_stream_resume(struct packet *p, const struct dfw_vport_config *config,
-				struct dns_stream *stream)
+static __always_inline bool dns_stream_resume(struct packet *p,
+					      const struct dfw_vport_config *config,
+					      struct dns_stream *stream)
 {
 	__u32 repeated;
 
-	if (!p || !stream)
-		return false;
 	if (seq_after(p->headers.tcp_seq, stream->position.next_seq)) {
 		dns_refuse_segment(p, config, false);
 		return false;
