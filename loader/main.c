@@ -3,6 +3,7 @@
 #include <cap-ng.h>
 #include <errno.h>
 #include <getopt.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -312,6 +313,7 @@ int main(int argc, char **argv)
 	log_init("dfwd");
 	clock_init();
 	log_limit();
+	mallopt(M_ARENA_MAX, 1); /* malloc_trim() cannot shrink the arenas of other threads */
 	umask(0077);
 	if (parse_dfwd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;

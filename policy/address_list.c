@@ -33,9 +33,28 @@ struct list_class *address_list_class(const struct address_list *list, uint32_t 
 static bool same_groups(const struct list_class *a, const struct list_class *b)
 {
 	for (size_t i = 0; a->nr_groups == b->nr_groups && i < a->nr_groups; i++)
-		if (strcmp(a->groups[i], b->groups[i]) != 0)
+		if (strcmp(a->groups[i].name, b->groups[i].name) != 0)
 			return false;
 	return a->nr_groups == b->nr_groups;
+}
+
+static struct list_class *copy_class(const struct list_class *class)
+{
+	const size_t bytes = sizeof(*class) + class->nr_groups * sizeof(class->groups[0]);
+
+	return memcpy(must_have(malloc(bytes)), class, bytes);
+}
+
+/* Takes ownership of the class, whose id is not in use. */
+static void insert_class(struct address_list *list, struct list_class *class)
+{
+	const size_t at = place_of_class(list, class->id);
+
+	if (ARRAY_GROW(&list->classes, list->nr_classes, &list->capacity_classes, 8) < 0)
+		out_of_memory();
+	memmove(&list->classes[at + 1], &list->classes[at],
+		(list->nr_classes++ - at) * sizeof(struct list_class *));
+	list->classes[at] = class;
 }
 
 /* Returns the id of the class that has the same groups as *class. If there is none yet, *class is
@@ -45,39 +64,34 @@ static uint32_t intern_class(struct address_list *list, struct list_class **clas
 	const struct list_class *there = NULL;
 	uint64_t hash = 0;
 	uint32_t id;
-	size_t at;
 
 	for (size_t i = 0; i < (*class)->nr_groups; i++)
-		hash = hash_bytes(hash, (*class)->groups[i], strlen((*class)->groups[i]));
+		hash = hash_bytes(hash, (*class)->groups[i].name, strlen((*class)->groups[i].name));
 	for (id = hash % DFW_LIST_SINGLE; !id || (there = address_list_class(list, id));
 	     id = (id + 1) % DFW_LIST_SINGLE)
 		if (there && same_groups(there, *class))
 			return id;
-	if (ARRAY_GROW(&list->classes, list->nr_classes, &list->capacity_classes, 8) < 0)
-		out_of_memory();
-	at = place_of_class(list, id);
-	memmove(&list->classes[at + 1], &list->classes[at],
-		(list->nr_classes++ - at) * sizeof(struct list_class *));
 	(*class)->id = id;
-	list->classes[at] = TAKE_PTR(*class);
+	insert_class(list, TAKE_PTR(*class));
 	return id;
 }
 
 /* Returns the class that results if class `from` joins (`in`) or leaves the group. */
-static uint32_t step_class(struct address_list *list, uint32_t from, const char *group, bool in)
+static uint32_t step_class(struct address_list *list, uint32_t from, struct listed_group group,
+			   bool in)
 {
 	const struct list_class *old = address_list_class(list, from);
 	const size_t nr = old ? old->nr_groups : 0;
 	_cleanup_free_ struct list_class *class =
-		must_have(calloc(1, sizeof(*class) + (nr + 1) * sizeof(const char *)));
+		must_have(calloc(1, sizeof(*class) + (nr + 1) * sizeof(group)));
 	size_t i = 0;
 
-	for (; i < nr && strcmp(old->groups[i], group) < 0; i++)
+	for (; i < nr && strcmp(old->groups[i].name, group.name) < 0; i++)
 		class->groups[class->nr_groups++] = old->groups[i];
 	if (in)
 		class->groups[class->nr_groups++] = group;
 	for (; i < nr; i++)
-		if (strcmp(old->groups[i], group) != 0)
+		if (strcmp(old->groups[i].name, group.name) != 0)
 			class->groups[class->nr_groups++] = old->groups[i];
 	if (!class->nr_groups)
 		return 0;
@@ -180,32 +194,41 @@ static struct ranges spans_of(const struct group_prefix *prefixes, size_t nr)
 	return spans;
 }
 
-/* Returns the addresses of those members that overlap one of the spans. It skips the others. */
-static struct ranges spans_overlapping(const struct prefix_list *members,
-				       const struct ranges *spans)
+/* Returns the members that overlap one of the spans. It skips the others. */
+static struct prefix_list members_in_spans(const struct packed_list *members,
+					   const struct ranges *spans)
 {
-	_cleanup_prefixes_ struct prefix_list found = {};
+	struct packed_cursor cursor = {.list = members};
+	const struct group_prefix *member = packed_current(&cursor);
+	struct prefix_list found = {};
 
-	for (size_t at = 0; spans->nr && at < members->nr;) {
-		const struct group_prefix *member = &members->items[at];
+	while (member && spans->nr) {
 		const struct number_range own = span_of(member);
 		const size_t k = LOWER_BOUND(i, 0, spans->nr, spans->items[i].high < own.low);
 		struct group_prefix next = {.bits = member->bits};
 
-		if (k < spans->nr && spans->items[k].low <= own.high) {
-			*list_push(NULL, &found) = members->items[at++];
-			continue;
-		}
-		if (k < spans->nr) {
+		if (k == spans->nr) {
+			next.bits++;
+		} else if (spans->items[k].low <= own.high) {
+			*list_push(NULL, &found) = *member;
+		} else {
 			next.address = addr_of_number(spans->items[k].low);
 			addr_mask(&next.address, next.bits);
-		} else {
-			next.bits++;
 		}
-		at++;
-		prefix_list_seek(members, &at, &next);
+		packed_next(&cursor);
+		member = packed_seek(&cursor, &next);
 	}
-	return spans_of(found.items, found.nr);
+	return found;
+}
+
+struct prefix_list members_overlapping(const struct packed_list *members,
+				       const struct prefix_list *prefixes)
+{
+	_cleanup_(free_spans) struct ranges spans = {};
+
+	if (members->nr)
+		spans = spans_of(prefixes->items, prefixes->nr);
+	return members_in_spans(members, &spans);
 }
 
 /* ---- Changing -------------------------------------------------------------------------------- */
@@ -213,7 +236,7 @@ static struct ranges spans_overlapping(const struct prefix_list *members,
 /* Makes addresses join a group, or leave it. */
 struct list_step {
 	struct address_list *list;
-	const char *group;
+	struct listed_group group;
 	bool in;
 	uint32_t from, to; /* the result of the last call of step_class() */
 };
@@ -233,15 +256,17 @@ static int plan_range(void *data, const struct list_range *range)
 }
 
 void address_list_plan(struct address_list *list, const struct member_changes *changes,
-		       const struct prefix_list *members)
+		       const struct packed_list *members)
 {
 	_cleanup_(free_spans) struct ranges removed =
 		spans_of(changes->removed.items, changes->removed.nr);
+	_cleanup_prefixes_ struct prefix_list staying = members_in_spans(members, &removed);
 	_cleanup_(free_spans) struct ranges joining =
 		unite_spans(spans_of(changes->added.items, changes->added.nr),
-			    spans_overlapping(members, &removed));
-	struct list_step join = {list, changes->group, .in = true, .from = DFW_LIST_SINGLE};
-	struct list_step leave = {list, changes->group, .in = false, .from = DFW_LIST_SINGLE};
+			    spans_of(staying.items, staying.nr));
+	const struct listed_group group = {changes->group, changes->space};
+	struct list_step join = {list, group, .in = true, .from = DFW_LIST_SINGLE};
+	struct list_step leave = {list, group, .in = false, .from = DFW_LIST_SINGLE};
 	const struct ranges *leaving = &removed;
 	_cleanup_arena_ struct arena arena = {};
 
@@ -277,12 +302,46 @@ void address_list_cancel(struct address_list *list)
 
 	free(list->next.items);
 	list->next = (struct list_ranges){};
+	list->successor = (struct list_tree){};
 	for (size_t i = 0; i < list->nr_classes; i++)
 		if (list->classes[i]->users)
 			list->classes[nr++] = list->classes[i];
 		else
 			free(list->classes[i]);
 	list->nr_classes = nr;
+}
+
+bool address_list_announce(struct address_list *list, const struct address_list *successor)
+{
+	for (size_t i = 0; i < successor->nr_classes; i++) {
+		const struct list_class *class = successor->classes[i];
+		const struct list_class *there = address_list_class(list, class->id);
+		struct list_class *unused;
+
+		if (there && !same_groups(there, class))
+			return false;
+		if (there)
+			continue;
+		unused = copy_class(class);
+		unused->users = 0;
+		insert_class(list, unused);
+	}
+	list->successor = successor->now;
+	return true;
+}
+
+struct address_list address_list_copy(const struct address_list *list)
+{
+	const size_t bytes = list->now.nr * sizeof(*list->now.items);
+	struct address_list copy = {.now = list->now};
+
+	copy.now.capacity = list->now.nr;
+	copy.now.items = NULL;
+	if (bytes)
+		copy.now.items = memcpy(must_have(malloc(bytes)), list->now.items, bytes);
+	for (size_t i = 0; i < list->nr_classes; i++)
+		insert_class(&copy, copy_class(list->classes[i]));
+	return copy;
 }
 
 void address_list_free(struct address_list *list)

@@ -18,8 +18,7 @@
 #define EXPIRED_FOR_S 86400
 #define BYTES_RECENT  (8U << 20)
 #define HOST_KEY_LEN  16
-/* member_history_all() removes duplicates whenever its list has doubled, and grown by so many. */
-#define UNSORTED_MAX (1U << 21)
+#define RUNS_MAX      64 /* each is over twice as long as the next */
 
 /* The highest (clock, name) wins, whatever the order of arrival. Any entry is later than NULL. */
 static bool is_later(const struct log_entry *entry, const struct log_entry *other)
@@ -51,33 +50,49 @@ const struct log_entry *member_history_entry(const struct member_history *histor
 	return history->items[index];
 }
 
-static void sort_members(struct prefix_list *members)
+/* Sorted lists of members, oldest first, as in a natural merge sort. */
+struct member_runs {
+	struct prefix_list items[RUNS_MAX];
+	size_t nr;
+};
+
+static void merge_newest_runs(struct member_runs *runs)
 {
-	if (prefix_list_sort(members) < 0)
-		out_of_memory();
+	struct prefix_list *newest = &runs->items[--runs->nr];
+
+	prefix_list_change(newest - 1, newest, true);
+	prefix_list_free(newest);
+}
+
+/* Adds the members of an entry. Those of one command ascend, and so continue the same run. */
+static void add_to_runs(struct member_runs *runs, const struct log_entry *entry, uint32_t index)
+{
+	struct prefix_list *run = &runs->items[runs->nr ? runs->nr - 1 : 0];
+	size_t first;
+
+	if (!run->nr || !prefix_sorts_before(&run->items[run->nr - 1], &entry->members.first)) {
+		while (runs->nr > 1 &&
+		       runs->items[runs->nr - 2].nr <= 2 * runs->items[runs->nr - 1].nr)
+			merge_newest_runs(runs);
+		run = &runs->items[runs->nr++];
+	}
+	first = run->nr;
+	members_entry_unpack(entry, run);
+	for (size_t i = first; i < run->nr; i++)
+		run->items[i].class = index;
 }
 
 /* Like member_history_all(), for the entries from this arrival on. */
 static struct prefix_list named_since(const struct member_history *history, uint64_t arrival)
 {
-	struct prefix_list all = {};
-	size_t nr_sorted = 0;
+	struct member_runs runs = {};
 
-	for (size_t i = 0; i < history_size(history); i++) {
-		const size_t first = all.nr;
-
-		if (history->items[i]->arrival < arrival)
-			continue;
-		members_entry_unpack(history->items[i], &all);
-		for (size_t k = first; k < all.nr; k++)
-			all.items[k].class = (uint32_t)i;
-		if (all.nr < 2 * nr_sorted + UNSORTED_MAX)
-			continue;
-		sort_members(&all);
-		nr_sorted = all.nr;
-	}
-	sort_members(&all);
-	return all;
+	for (size_t i = 0; i < history_size(history); i++)
+		if (history->items[i]->arrival >= arrival && history->items[i]->members.nr)
+			add_to_runs(&runs, history->items[i], (uint32_t)i);
+	while (runs.nr > 1)
+		merge_newest_runs(&runs);
+	return runs.items[0];
 }
 
 struct prefix_list member_history_all(const struct member_history *history)

@@ -59,12 +59,16 @@ struct dns_option {
 /* ---- The names of a vport's rules ------------------------------------------------------------ */
 
 /* Looks up an address, or the hash of a name, in the classifier's tables. Returns its class, the
- * number that selects the bitmap of matching rules. As a global function it is verified only
- * once. */
-DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address, __u32 in_space,
-			  __u32 list_class)
+ * number that selects the bitmap of matching rules. `known` is NULL for a name. As a global
+ * function it is verified only once. */
+DFW_STEP __u32 name_class(__u32 tables, const struct dfw_addr *address,
+			  const struct known_classes *known)
 {
-	return address ? class_of_address(tables, address, in_space, list_class) : CLASS_UNKNOWN;
+	if (!address)
+		return CLASS_UNKNOWN;
+	if (!known)
+		return class_of_address(tables, address, &(struct known_classes){});
+	return class_of_address(tables, address, known);
 }
 
 /* One step of name_allowed: examines the next rule between the VM's address and a pattern that
@@ -90,12 +94,11 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	query->common = query->filed = ~0U;
 	index = name->slot / DFW_DIRECTIONS;
 	barrier_var(index);
-	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], 0, 0);
+	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], NULL);
 	if (unlikely(header->overridden))
 		override_prepare(p);
 	classes_prepare(p, header->tables, header->spaces);
-	local = name_class(header->tables, &p->key.local,
-			   header->spaces ? query->space_classes[0] : 0, query->list_classes[0]);
+	local = name_class(header->tables, &p->key.local, &query->local);
 	if (take_row(refs, header, query, DFW_DIM_REMOTE, index) &&
 	    (name->own ? take_row(refs, header, query, DFW_DIM_LOCAL_OWN, local)
 		       : take_row(refs, header, query, DFW_DIM_LOCAL_FOREIGN, local))) {

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/base/addr.h"
+#include "common/base/arena.h"
 #include "common/base/log.h"
 #include "common/base/prefix_list.h"
 #include "common/base/sorted.h"
@@ -199,6 +200,16 @@ const struct group_prefix *prefix_list_overlapping(const struct prefix_list *lis
 	return NULL;
 }
 
+bool prefix_lists_meet(const struct prefix_list *few, const struct prefix_list *many)
+{
+	size_t at = 0;
+
+	list_for_each (item, few)
+		if (prefix_list_seek(many, &at, item))
+			return true;
+	return false;
+}
+
 /* ---- Changing -------------------------------------------------------------------------------- */
 
 void prefix_list_free(struct prefix_list *list)
@@ -244,6 +255,11 @@ void prefix_list_put(struct prefix_list *list, const struct prefix_list *more)
 {
 	size_t at = 0, end = list->nr, missing = 0;
 
+	if (more->nr && (!end || sorts_before(&list->items[end - 1], &more->items[0]))) {
+		memcpy(&list->items[end], more->items, more->nr * sizeof(*more->items));
+		list->nr += more->nr;
+		return;
+	}
 	for (size_t i = 0; i < more->nr; i++) {
 		struct group_prefix *there = prefix_list_seek(list, &at, &more->items[i]);
 
@@ -288,6 +304,17 @@ void prefix_list_remove(struct prefix_list *list, const struct prefix_list *gone
 	}
 	move_items(list, unmoved - removed, unmoved, list->nr);
 	prefix_list_cut(list, list->nr - removed);
+}
+
+void prefix_list_change(struct prefix_list *list, const struct prefix_list *changes, bool in)
+{
+	if (!in) {
+		prefix_list_remove(list, changes);
+		return;
+	}
+	if (prefix_list_reserve(list, changes->nr) < 0)
+		out_of_memory();
+	prefix_list_put(list, changes);
 }
 
 /* Appends the parts of the prefix that are in no hole. */

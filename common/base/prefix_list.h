@@ -60,8 +60,13 @@ const struct group_prefix *prefix_list_covering(const struct prefix_list *list,
 const struct group_prefix *prefix_list_overlapping(const struct prefix_list *list,
 						   const struct group_prefix *prefix);
 
+/* Whether the lists have an item in common. It searches for each item of `few`. */
+bool prefix_lists_meet(const struct prefix_list *few, const struct prefix_list *many);
+
 /* Adds or replaces the items of `more`. The caller has reserved space for all of them. */
 void prefix_list_put(struct prefix_list *list, const struct prefix_list *more);
+/* Adds (`in`) or removes the items of `changes`. It may call out_of_memory(). */
+void prefix_list_change(struct prefix_list *list, const struct prefix_list *changes, bool in);
 /* Keeps the first `nr` items, and frees space that the list no longer needs. */
 void prefix_list_cut(struct prefix_list *list, size_t nr);
 /* Removes the items of `gone`, which is another list. */

@@ -45,13 +45,14 @@ static int compare_expiry(const void *a, const void *b)
 	return COMPARE(left->until, right->until);
 }
 
-/* Returns the update that adds all members of a group, whose list it reorders. */
+/* Returns the update that adds all members of a group. */
 static struct group_update adding_all(struct db *db, struct arena *arena,
-				      struct member_group *group)
+				      const struct member_group *group)
 {
 	struct group_update update = {.group = arena_strdup(arena, group->name)};
 	const bool has_reasons = saved_reasons_exist(db, group->name);
-	struct prefix_list *list = &group->list;
+	_cleanup_prefixes_ struct prefix_list members = packed_list_unpack(&group->list);
+	struct prefix_list *list = &members;
 
 	list_sort(list, compare_expiry);
 	for (size_t at = 0; at < list->nr;) {

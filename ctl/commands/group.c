@@ -461,8 +461,7 @@ const struct command group_add_command = {
 	.help = "add addresses to a group",
 	.details =
 		"The change is active when the command returns. Existing flows are re-evaluated on "
-		"their next packet. Packets see all of it at once; with --network, address by "
-		"address. The addresses stay in "
+		"their next packet. Packets see all of it at once. The addresses stay in "
 		"the group when a new policy has a group of that name, and when dfwd starts again. "
 		"A range is added as the equivalent list of prefixes.\n"
 		"A line of a file has addresses, prefixes, ranges or ADDRESS NETMASK. Counts, "

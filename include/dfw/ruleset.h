@@ -279,7 +279,8 @@ DFW_ASSERT_SIZE(struct dfw_rule_total_key, 8);
 #define DFW_PAIR_BYTES "\0\1pairs"
 
 /* Makes the key in addr_exact that gives the combined class of an address, from its class in the
- * policy and its list class (the groups that it joined at run time). */
+ * policy and its list class (the groups that it joined at run time). If it joined one in only a
+ * single address space, the entry under dfw_space_address() of this key takes precedence there. */
 static inline __attribute__((always_inline, unused)) void dfw_pair_address(__u32 class,
 									   __u32 list_class,
 									   void *address)

@@ -90,19 +90,32 @@ static int unpack_chunk(struct db_query *query, const char *group, struct prefix
 	return 0;
 }
 
+/* Adds a chunk to its group. All of its members must come after those that the group has. */
+static int read_chunk(struct db_query *query, struct group_members *members)
+{
+	const struct member_group *group = group_members_group(members, db_text(query, 1));
+	_cleanup_prefixes_ struct prefix_list chunk = {};
+	const int r = unpack_chunk(query, group->name, &chunk);
+
+	if (r < 0)
+		return r;
+	if (packed_seek(&(struct packed_cursor){.list = &group->list}, &chunk.items[0]))
+		return fail_damaged(group->name);
+	group_members_change(members, group->name, &chunk, true);
+	return 0;
+}
+
 int saved_members_read(struct db *db, struct group_members *members)
 {
 	_cleanup_query_ struct db_query query =
 		db_query(db, "SELECT chunk, name" ALL_CHUNKS " ORDER BY name, last");
 
 	while (db_next(&query)) {
-		struct member_group *group = group_members_group(members, db_text(&query, 1));
-		const int r = unpack_chunk(&query, group->name, &group->list);
+		const int r = read_chunk(&query, members);
 
 		if (r < 0)
 			return r;
 	}
-	group_members_recount(members);
 	return query.error;
 }
 
@@ -157,12 +170,40 @@ const char *saved_reason_of(struct db *db, struct arena *arena, const char *grou
 	return db_next(&query) ? arena_strdup(arena, db_text(&query, 0)) : NULL;
 }
 
+/* Returns those of the sorted prefixes that have a reason. */
+static int find_with_reason(struct db *db, const char *group, const struct prefix_list *list,
+			    struct prefix_list *found)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db, "SELECT last" REASONS_OF " ORDER BY last", DB_TEXT(group));
+	size_t at = 0, bytes;
+
+	while (db_next(&query)) {
+		const struct member_key *key = db_blob(&query, 0, &bytes);
+		struct group_prefix member = {};
+
+		if (bytes != sizeof(*key))
+			return fail_damaged(group);
+		member.bits = key->bits;
+		memcpy(member.address.bytes, key->address, sizeof(key->address));
+		if (prefix_list_seek(list, &at, &member))
+			*list_push(NULL, found) = member;
+	}
+	return query.error;
+}
+
 int saved_reasons_set(struct db *db, const char *group, const struct prefix_list *list,
 		      const char *reason)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
-	const int r = db_begin(db, DB_NO_SYNC, &transaction);
+	_cleanup_prefixes_ struct prefix_list with_reason = {};
+	int r = db_begin(db, DB_NO_SYNC, &transaction);
 
+	/* Few members of a long list have a reason to lose. */
+	if (r == 0 && !reason && list->nr > PREFIX_LIST_SHORT) {
+		r = find_with_reason(db, group, list, &with_reason);
+		list = &with_reason;
+	}
 	if (r < 0)
 		return r;
 	list_for_each (member, list) {
@@ -178,48 +219,53 @@ int saved_reasons_set(struct db *db, const char *group, const struct prefix_list
 	return db_commit(&transaction);
 }
 
-/* ---- Writing --------------------------------------------------------------------------------- */
+/* ---- Encoding -------------------------------------------------------------------------------- */
 
-static void insert_row(struct db *db, const char *group, const struct prefix_list *members,
-		       const void *chunk, size_t bytes)
-{
-	const struct member_key last = key_of(&members->items[members->nr - 1]);
+struct member_row {
+	struct member_key last;
+	const void *chunk;
+	size_t bytes;
+};
 
-	db_run(db, "INSERT INTO members VALUES (?, ?, ?)", DB_TEXT(group),
-	       DB_BLOB(&last, sizeof(last)), DB_BLOB(chunk, bytes));
-}
-
-static void insert_dense(struct db *db, const char *group, const struct prefix_list *members)
+static void encode_dense(struct arena *arena, const struct prefix_list *members,
+			 struct member_row *row)
 {
 	_cleanup_free_ char *text = must_have(prefix_list_pack(members));
-	const size_t bytes = strlen(text);
 
-	memmove(text + 1, text, bytes);
-	text[0] = (char)DENSE_MARK;
-	insert_row(db, group, members, text, bytes + 1);
+	row->chunk = arena_printf(arena, "%c%s", DENSE_MARK, text);
+	row->bytes = 1 + strlen(text);
 }
 
-static void insert_chunk(struct db *db, const char *group, const struct prefix_list *members,
-			 bool may_be_dense)
+static void encode_plain(struct arena *arena, const struct prefix_list *members,
+			 struct member_row *row)
 {
-	struct packed_member chunk[CHUNK_MEMBERS];
+	struct packed_member *chunk = arena_new(arena, struct packed_member, members->nr);
 
-	list_for_each (member, members)
-		may_be_dense &= !member->until;
-	if (may_be_dense) {
-		insert_dense(db, group, members);
-		return;
-	}
 	for (size_t i = 0; i < members->nr; i++) {
 		chunk[i].key = key_of(&members->items[i]);
 		chunk[i].until = htonl(members->items[i].until);
 	}
-	insert_row(db, group, members, chunk, members->nr * sizeof(*chunk));
+	row->chunk = chunk;
+	row->bytes = members->nr * sizeof(*chunk);
 }
 
-/* Inserts a sorted list as chunks of equal size, so that an overfull chunk splits into halves.
+static void encode_chunk(struct member_rows *rows, const struct prefix_list *members,
+			 bool may_be_dense)
+{
+	struct member_row *row = list_push(&rows->arena, rows);
+
+	row->last = key_of(&members->items[members->nr - 1]);
+	list_for_each (member, members)
+		may_be_dense &= !member->until;
+	if (may_be_dense)
+		encode_dense(&rows->arena, members, row);
+	else
+		encode_plain(&rows->arena, members, row);
+}
+
+/* Encodes a sorted list as chunks of equal size, so that an overfull chunk splits into halves.
  * `nr_changes` is the size of the whole change. */
-static void insert_chunks(struct db *db, const char *group, const struct prefix_list *list,
+static void encode_chunks(struct member_rows *rows, const struct prefix_list *list,
 			  size_t nr_changes)
 {
 	size_t chunks_left = (list->nr + CHUNK_MEMBERS - 1) / CHUNK_MEMBERS;
@@ -228,9 +274,26 @@ static void insert_chunks(struct db *db, const char *group, const struct prefix_
 		const struct prefix_list members = {.items = &list->items[at],
 						    .nr = (list->nr - at) / chunks_left};
 
-		insert_chunk(db, group, &members, nr_changes > PREFIX_LIST_SHORT);
+		encode_chunk(rows, &members, nr_changes > PREFIX_LIST_SHORT);
 		at += members.nr;
 	}
+}
+
+void member_rows_encode(struct member_rows *rows, const struct packed_list *members)
+{
+	_cleanup_prefixes_ struct prefix_list list = packed_list_unpack(members);
+
+	encode_chunks(rows, &list, list.nr);
+}
+
+/* ---- Writing --------------------------------------------------------------------------------- */
+
+/* The transaction keeps an error until its commit. */
+static void insert_rows(struct db *db, const char *group, const struct member_rows *rows)
+{
+	list_for_each (row, rows)
+		db_run(db, "INSERT INTO members VALUES (?, ?, ?)", DB_TEXT(group),
+		       DB_BLOB(&row->last, sizeof(row->last)), DB_BLOB(row->chunk, row->bytes));
 }
 
 /* Moves the chunk to which a key belongs out of the table: the first one that does not end before
@@ -262,30 +325,51 @@ static size_t count_belonging(const struct prefix_list *chunk, const struct pref
 	return nr;
 }
 
+int saved_members_repeat(struct db *db, const char *group, const struct prefix_list *list, bool in)
+{
+	for (size_t at = 0; at < list->nr;) {
+		struct prefix_list changes = {.items = &list->items[at], .nr = list->nr - at};
+		_cleanup_prefixes_ struct prefix_list chunk = {};
+		const int r = take_chunk(db, group, key_of(&changes.items[0]), &chunk);
+		struct member_rows rows = {};
+
+		if (r < 0)
+			return r;
+		changes.nr = count_belonging(&chunk, &changes);
+		prefix_list_change(&chunk, &changes, in);
+		encode_chunks(&rows, &chunk, list->nr);
+		insert_rows(db, group, &rows);
+		arena_free(&rows.arena);
+		at += changes.nr;
+	}
+	return 0;
+}
+
 int saved_members_change(struct db *db, unsigned int mode, const char *group,
 			 const struct prefix_list *list, bool in)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	int r = db_begin(db, mode, &transaction);
 
+	if (r == 0)
+		r = saved_members_repeat(db, group, list, in);
+	if (r == 0 && !in && saved_reasons_exist(db, group))
+		r = saved_reasons_set(db, group, list, NULL);
 	if (r < 0)
 		return r;
-	for (size_t at = 0; at < list->nr;) {
-		struct prefix_list changes = {.items = &list->items[at], .nr = list->nr - at};
-		_cleanup_prefixes_ struct prefix_list chunk = {};
-
-		r = take_chunk(db, group, key_of(&changes.items[0]), &chunk);
-		if (r < 0)
-			return r;
-		changes.nr = count_belonging(&chunk, &changes);
-		group_members_list_change(&chunk, &changes, in);
-		insert_chunks(db, group, &chunk, list->nr);
-		at += changes.nr;
-	}
-	if (!in && saved_reasons_exist(db, group))
-		saved_reasons_set(db, group, list, NULL);
 	state_db_count_change(db);
 	return db_commit(&transaction);
+}
+
+int saved_members_put(struct db *db, const char *group, const struct member_rows *rows)
+{
+	const int r = db_run(db, "DELETE FROM members WHERE name = ?", DB_TEXT(group));
+
+	if (r < 0)
+		return r;
+	insert_rows(db, group, rows);
+	state_db_count_change(db);
+	return 0;
 }
 
 int saved_members_replace(struct db *db, const struct group_members *members)
@@ -296,9 +380,13 @@ int saved_members_replace(struct db *db, const struct group_members *members)
 	if (r < 0)
 		return r;
 	db_run(db, "DELETE" ALL_CHUNKS);
-	for (size_t i = 0; i < members->nr_groups; i++)
-		insert_chunks(db, members->groups[i].name, &members->groups[i].list,
-			      members->groups[i].list.nr);
+	for (size_t i = 0; i < members->nr_groups; i++) {
+		struct member_rows rows = {};
+
+		member_rows_encode(&rows, &members->groups[i].list);
+		insert_rows(db, members->groups[i].name, &rows);
+		arena_free(&rows.arena);
+	}
 	state_db_count_change(db);
 	return db_commit(&transaction);
 }

@@ -23,6 +23,19 @@ int saved_members_change(struct db *db, unsigned int mode, const char *group,
 /* Replaces all saved members, in one durable transaction. */
 int saved_members_replace(struct db *db, const struct group_members *members);
 
+/* A group's members in the form of the database. */
+struct member_rows {
+	LIST_OF(struct member_row);
+	struct arena arena;
+};
+
+/* Fills the empty rows. It may call out_of_memory(), and run in any thread. */
+void member_rows_encode(struct member_rows *rows, const struct packed_list *members);
+/* Within a transaction: replaces the group's members. It leaves the reasons alone. */
+int saved_members_put(struct db *db, const char *group, const struct member_rows *rows);
+/* Within a transaction: like saved_members_change(), but it leaves the reasons alone. */
+int saved_members_repeat(struct db *db, const char *group, const struct prefix_list *list, bool in);
+
 /* Whether any member of the group has a reason. */
 bool saved_reasons_exist(struct db *db, const char *group);
 /* Returns the reason for which a member was added, or NULL. */

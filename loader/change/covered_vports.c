@@ -14,17 +14,31 @@ struct block_search {
 	struct arena *arena;
 	uint64_t space;
 	const struct prefix_list *blocks;
-	const struct prefix_list *ignored; /* may be NULL */
+	const struct packed_list *ignored; /* may be NULL */
 	struct covered_vport_list found;
 };
+
+/* Returns the widest block that covers the address and is not ignored, or NULL. */
+static const struct group_prefix *find_new_block(const struct block_search *search,
+						 const struct dfw_addr *address)
+{
+	const struct group_prefix *block = prefix_list_covering(search->blocks, address, NULL);
+	struct group_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
+	_cleanup_prefixes_ struct prefix_list ignored = {};
+
+	if (!block || !search->ignored)
+		return block;
+	ignored = members_overlapping(search->ignored,
+				      &(struct prefix_list){.items = &single, .nr = 1});
+	return prefix_list_covering(search->blocks, address, &ignored);
+}
 
 /* Records the vport and returns true, if a block covers this whole prefix of it. A block of one
  * host in a network that the vport routes does not count. */
 static bool note_if_covered(struct block_search *search, const char *vport,
 			    const struct dfw_addr *address, uint32_t bits)
 {
-	const struct group_prefix *block =
-		prefix_list_covering(search->blocks, address, search->ignored);
+	const struct group_prefix *block = find_new_block(search, address);
 	struct arena *arena = search->arena;
 	struct covered_vport *covered;
 	char text[PREFIX_TEXT_LEN];
@@ -72,16 +86,40 @@ struct covered_vport_list covered_vports_after(const struct vport_editor *editor
 	return search.found;
 }
 
+/* Returns the addresses of this host's vports and the first one of each prefix, sorted. */
+static struct prefix_list list_own_addresses(const struct vports *vports)
+{
+	struct prefix_list list = {};
+
+	for (size_t n = 0; n < vports->nr; n++) {
+		const struct policy_vport vport = vport_of_spec(vports->list[n]->spec);
+
+		for (size_t i = 0; i < vport.nr_addresses; i++)
+			*list_push(NULL, &list) =
+				(struct group_prefix){vport.addresses[i], .bits = DFW_ADDR_BITS};
+		for (size_t i = 0; i < vport.nr_prefixes; i++)
+			*list_push(NULL, &list) = (struct group_prefix){vport.prefixes[i].address,
+									.bits = DFW_ADDR_BITS};
+	}
+	if (prefix_list_sort(&list) < 0)
+		out_of_memory();
+	return list;
+}
+
 struct covered_vport_list covered_vports_now(const struct vport_editor *editor, struct arena *arena)
 {
 	const struct group_members *members = &editor->realised->members;
+	_cleanup_prefixes_ struct prefix_list own = list_own_addresses(editor->vports);
 	struct block_search search = {.arena = arena};
 
 	for (size_t n = 0; n < members->nr_groups; n++) {
+		_cleanup_prefixes_ struct prefix_list blocks = {};
+
 		if (!policy_members_are_blocks(members->groups[n].name))
 			continue;
 		search.space = policy_members_space(members->groups[n].name);
-		search.blocks = &members->groups[n].list;
+		blocks = members_overlapping(&members->groups[n].list, &own);
+		search.blocks = &blocks;
 		for (size_t i = 0; i < editor->vports->nr; i++)
 			if (!spec_is_host(editor->vports->list[i]->spec))
 				search_vport(&search, vport_of_spec(editor->vports->list[i]->spec));

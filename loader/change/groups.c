@@ -1,8 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Adds, removes and expires the run-time members of groups.
  *
- * Members are kept in the address list, which is a tree in the kernel and has a copy in dfwd. Only
- * those that are limited to one address space are compiled into the policy's lookup tables. An
+ * Members are kept in the address list, which is a tree in the kernel and has a copy in dfwd. An
  * address class is a set of addresses that no rule tells apart. The override map has entries that
  * correct the active rules while no new tables can be built. */
 #include <errno.h>
@@ -16,6 +15,7 @@
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/members.h"
 #include "loader/change/groups.h"
+#include "loader/lists/list_intake.h"
 #include "loader/realise/live.h"
 #include "loader/realise/overrides.h"
 #include "loader/realise/realise.h"
@@ -24,50 +24,39 @@
 #include "common/base/log.h"
 #include "loader/change/vport_editor.h"
 
+#define JOURNAL_MEMBERS_MAX 20000
+
 /* ---- Enforcing ------------------------------------------------------------------------------- */
 
-/* Falls back to compiling the policy if the in-place update, whose result is `r`, has failed. */
-static int or_compile(struct realised *realised, int r)
+/* Gives the active tables the address classes that the planned change of the address list needs: in
+ * place, or else by compiling the policy. */
+static int follow_planned(struct realised *realised)
 {
+	int r = live_follow_list(&realised->live, realised->object);
+
+	if (r == 0) {
+		realised->changes.in_place++;
+		return 0;
+	}
 	if (r == -ENOSPC)
 		realised->changes.no_space++;
-	/* A failed update has discarded dfwd's copy of the tables, so vports_realise() rebuilds
-	 * them. Then wait until no packet uses the old tables, which lack the new address
-	 * classes. */
-	if (r == 0)
-		return 0;
+	/* Without dfwd's copy of the tables, vports_realise() rebuilds them. Then wait until no
+	 * packet uses the old tables, which lack the new address classes. */
+	live_forget(&realised->live);
 	r = vports_realise(realised);
 	if (r != 0)
 		return r;
 	return realise_tidy(realised);
 }
 
-/* Adds (`in`) or removes members that are limited to one address space, in the active tables. */
-static int change_in_tables(struct realised *realised, const char *name,
-			    const struct prefix_list *list, bool in, bool *changed)
+/* `group` may be any copy of the name. */
+static struct member_changes changes_of(struct realised *realised, const char *group,
+					struct prefix_list added, struct prefix_list removed)
 {
-	uint64_t space = DFW_SPACE_ALL;
-	const struct group *group = policy_members_target(realised->policy, name, &space);
-	_cleanup_free_ struct policy_member *members = NULL;
-	bool written = false;
-	int r;
+	/* The address list stores the pointer, so use the group's own copy. */
+	const char *name = group_members_group(&realised->members, group)->name;
 
-	if (!group || !list->nr)
-		return 0;
-	members = calloc(list->nr, sizeof(*members));
-	if (!members)
-		return fail_errno(-ENOMEM, "group %s", name);
-	for (size_t i = 0; i < list->nr; i++)
-		members[i] = (struct policy_member){group, list->items[i].address,
-						    list->items[i].bits, space};
-	r = live_change_members(&realised->live, realised->object, members, list->nr, in, &written);
-	*changed |= written;
-	return r;
-}
-
-static bool is_in_list(const struct member_changes *changes)
-{
-	return !strchr(changes->group, MEMBERS_ZONE);
+	return (struct member_changes){name, policy_members_space(name), added, removed};
 }
 
 static void plan_list(struct realised *realised, const struct member_changes *changes)
@@ -76,43 +65,21 @@ static void plan_list(struct realised *realised, const struct member_changes *ch
 			  group_members_of(&realised->members, changes->group));
 }
 
-/* Makes the active tables follow a change, or plans it in the address list and prepares them for
- * that. After an error, the policy must be compiled. */
-static int update_in_place(struct realised *realised, const struct member_changes *changes,
-			   bool *changed)
-{
-	int r;
-
-	if (is_in_list(changes)) {
-		plan_list(realised, changes);
-		*changed |= realised->lists.list.next.nr > 0;
-		return live_follow_list(&realised->live, realised->object);
-	}
-	/* Additions come first, so that a block that is replaced leaves no gap. */
-	r = change_in_tables(realised, changes->group, &changes->added, true, changed);
-	if (r < 0)
-		return r;
-	return change_in_tables(realised, changes->group, &changes->removed, false, changed);
-}
-
 /* Applies a saved change of members to the kernel. Returns 0 once the change is active. */
 static int enforce_members(struct realised *realised, const struct member_changes *changes)
 {
 	struct listed *listed = &realised->lists;
 	bool changed = false;
-	int r = listed_restore(listed, realised->object, &changed), in_place;
+	int r = listed_restore(listed, realised->object, &changed);
 
 	if (r < 0)
 		return r;
-	in_place = update_in_place(realised, changes, &changed);
-	if (in_place < 0)
-		live_forget(&realised->live);
-	r = or_compile(realised, in_place);
+	plan_list(realised, changes);
+	changed |= listed->list.next.nr > 0;
+	r = follow_planned(realised);
 	if (r == 0)
 		r = listed_write(listed, realised->object);
 	address_list_cancel(&listed->list);
-	if (r == 0 && in_place == 0)
-		realised->changes.in_place++;
 	if (r == 0 && changed)
 		return revision_bump(realised);
 	return r;
@@ -122,8 +89,6 @@ static int enforce_members(struct realised *realised, const struct member_change
  * kernel. */
 static void defer_members(struct realised *realised, const struct member_changes *changes)
 {
-	if (!is_in_list(changes))
-		return;
 	plan_list(realised, changes);
 	listed_defer(&realised->lists);
 }
@@ -141,27 +106,51 @@ static bool is_urgent(const char *group, const struct prefix_list *list, bool in
 	return true;
 }
 
-/* Saves a change, and makes it in memory. On a full disk, only blocks and removals are saved. A
- * block and an expiry go ahead even if that fails. */
+/* Returns the enum db_mode of a change. On a full disk, only blocks and removals are saved. */
+static unsigned int mode_of_change(const char *group, bool adds)
+{
+	if (!adds)
+		return DB_NO_SYNC | DB_URGENT;
+	if (policy_members_are_blocks(group))
+		return DB_NO_SYNC | DB_URGENT | DB_LEAVES_EIGHTH;
+	return DB_NO_SYNC;
+}
+
+static void journal_change(struct realised *realised, const char *group,
+			   const struct prefix_list *list, bool in)
+{
+	struct member_journal *journal = realised->journal;
+	struct journaled_change *change;
+
+	journal->nr_members += list->nr;
+	journal->is_incomplete |= journal->nr_members > JOURNAL_MEMBERS_MAX;
+	if (journal->is_incomplete)
+		return;
+	change = list_push(NULL, journal);
+	change->group = group_members_group(&realised->members, group)->name;
+	change->in = in;
+	prefix_list_change(&change->members, list, true);
+}
+
+/* Saves a change, and makes it in memory. A block and an expiry go ahead even if they cannot be
+ * saved. */
 static int record_members(struct realised *realised, const char *group,
 			  const struct prefix_list *list, bool in)
 {
-	unsigned int mode = DB_NO_SYNC;
 	int r;
 
 	if (list->nr == 0)
 		return 0;
-	if (!in)
-		mode |= DB_URGENT;
-	else if (policy_members_are_blocks(group))
-		mode |= DB_URGENT | DB_LEAVES_EIGHTH;
-	r = saved_members_change(realised->instance->db, mode, group, list, in);
+	r = saved_members_change(realised->instance->db, mode_of_change(group, in), group, list,
+				 in);
 	if (r < 0 && !is_urgent(group, list, in))
 		return r;
 	if (r < 0)
 		realised->members_unsaved = true;
 	realised->members_unsynced = true;
 	group_members_change(&realised->members, group, list, in);
+	if (realised->journal)
+		journal_change(realised, group, list, in);
 	return 0;
 }
 
@@ -204,32 +193,73 @@ static int override_changes(struct realised *realised, const struct member_chang
 	return r;
 }
 
-/* Changes the group's members. If the tables cannot be updated, a mandatory (`binding`) change is
- * enforced through the override map. After an error the change is undone. */
+/* Handles a saved change that the tables lack because of the error `r`. A mandatory (`binding`) one
+ * is enforced through the override map. After an error the change is undone. */
+static int override_or_undo(struct realised *realised, const struct member_changes *changes,
+			    bool binding, int r)
+{
+	const struct member_changes undoing =
+		changes_of(realised, changes->group, changes->removed, changes->added);
+
+	if (binding)
+		r = override_changes(realised, changes);
+	if (r < 0 && record_changes(realised, &undoing) == 0)
+		defer_members(realised, &undoing);
+	else
+		defer_members(realised, changes);
+	return r;
+}
+
+/* Changes the group's members, or else see override_or_undo(). */
 static int change_members_now(struct realised *realised, struct member_changes changes,
 			      bool binding)
 {
-	struct member_changes undoing;
 	int r = record_changes(realised, &changes);
 
 	if (r < 0)
 		return r;
-	/* The address list stores this pointer, so use the group's own copy of the name. */
-	changes.group = group_members_group(&realised->members, changes.group)->name;
 	if (!realised_lags(realised)) {
 		r = enforce_members(realised, &changes);
 		if (r == 0)
 			return 0;
 		realised_fail(realised, r);
 	}
-	if (binding)
-		r = override_changes(realised, &changes);
-	undoing = (struct member_changes){changes.group, changes.removed, changes.added};
-	if (r < 0 && record_changes(realised, &undoing) == 0)
-		defer_members(realised, &undoing);
-	else
-		defer_members(realised, &changes);
-	return r;
+	return override_or_undo(realised, &changes, binding, r);
+}
+
+/* Prepares the tables and the disk for the copies that an intake has changed. Returns false if that
+ * has failed; neither packets nor the disk have then seen a change. */
+static bool admit_intake(struct realised *realised, const struct group_plan *plan)
+{
+	const struct list_intake *intake = plan->intake;
+	struct address_list *list = &realised->lists.list;
+	bool is_followed;
+
+	if (realised_lags(realised) || realised->lists.stale)
+		return false;
+	is_followed = address_list_announce(list, &intake->list) && follow_planned(realised) == 0;
+	address_list_cancel(list);
+	return is_followed &&
+	       list_intake_save(intake, mode_of_change(plan->group, plan->added.nr > 0),
+				&plan->leaving) == 0;
+}
+
+/* Like change_members_now(), after admit_intake(). */
+static int switch_to_intake(struct realised *realised, const struct group_plan *plan,
+			    struct member_changes changes, bool binding)
+{
+	struct list_intake *intake = plan->intake;
+	int r;
+
+	realised->members_unsynced = true;
+	group_members_swap(&realised->members, plan->group, &intake->members, &plan->added);
+	r = listed_swap(&realised->lists, realised->object, &intake->list);
+	if (r == 0 && intake->changes_list)
+		r = revision_bump(realised);
+	if (r == 0)
+		return 0;
+	realised_fail(realised, r);
+	return override_or_undo(realised, &changes, binding, r);
 }
 
 /* ---- Existing members ------------------------------------------------------------------------ */
@@ -260,17 +290,15 @@ static void forget_groups(struct realised *realised, const struct policy *previo
 		log_notice("no saved policy has the group %s; its %zu members that were added at "
 			   "run time are gone, too",
 			   group->name, group->list.nr);
-		r = prefix_list_reserve(&all, group->list.nr);
-		if (r == 0) {
-			prefix_list_put(&all, &group->list);
-			realised->trim = true;
-			if (enforced)
-				r = change_members_now(
-					realised,
-					(struct member_changes){group->name, .removed = all}, true);
-			else
-				r = record_members(realised, group->name, &all, false);
-		}
+		all = packed_list_unpack(&group->list);
+		realised->trim = true;
+		if (enforced)
+			r = change_members_now(
+				realised,
+				changes_of(realised, group->name, (struct prefix_list){}, all),
+				true);
+		else
+			r = record_members(realised, group->name, &all, false);
 		if (r < 0)
 			log_errno(r, "group %s: cannot forget its members", group->name);
 	}
@@ -292,9 +320,11 @@ int groups_restore(struct realised *realised)
 	forget_groups(realised, NULL, false);
 	for (size_t i = 0; i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
+		_cleanup_prefixes_ struct prefix_list all = packed_list_unpack(&group->list);
+		const struct member_changes changes =
+			changes_of(realised, group->name, all, (struct prefix_list){});
 
-		defer_members(realised,
-			      &(struct member_changes){group->name, .added = group->list});
+		defer_members(realised, &changes);
 	}
 	realised->lists.stale = realised->trim = true;
 	return 0;
@@ -312,6 +342,8 @@ int64_t groups_time(struct realised *realised)
 	if (jump) {
 		log_warning("the clock has jumped by %+lld s", (long long)jump);
 		group_members_shift(&realised->members, jump);
+		if (realised->journal)
+			realised->journal->is_incomplete = true;
 		if (realised->members.next_end)
 			realised->members_unsaved = true;
 	}
@@ -322,13 +354,14 @@ int64_t groups_time(struct realised *realised)
 static void end_members(struct realised *realised)
 {
 	for (;;) {
-		_cleanup_(group_plan_free) struct group_plan plan = {};
+		_cleanup_plan_ struct group_plan plan = {};
 		int r = group_members_ended(&realised->members, (uint32_t)groups_time(realised),
 					    &plan.group, &plan.removed);
 
 		if (r < 0 || plan.removed.nr == 0)
 			return;
 		realised->trim |= plan.removed.nr > PREFIX_LIST_SHORT;
+		group_plan_resolve(&plan, group_members_of(&realised->members, plan.group));
 		if (groups_apply(realised, &plan, PLAN_DECIDED) < 0) {
 			log_error("group %s: cannot remove %zu members that have expired",
 				  plan.group, plan.removed.nr);
@@ -364,67 +397,68 @@ static int no_member(const char *group, const struct group_prefix *prefix)
 		group, prefix_format(&prefix->address, prefix->bits, text));
 }
 
-/* Refuses to remove part of a member's prefix, or a feed's block: that would have no effect. */
-static int check_not_within(const struct realised *realised, const char *group,
-			    const struct group_prefix *prefix)
+/* Refuses to remove part of a member's prefix: that would have no effect. */
+static int check_not_within(const struct packed_list *members, const char *group,
+			    const struct prefix_list *absent)
 {
-	const uint32_t least = addr_is_v4(&prefix->address) ? DFW_ADDR_BITS - 32 : 0;
+	_cleanup_prefixes_ struct prefix_list near = members_overlapping(members, absent);
 	char text[PREFIX_TEXT_LEN], wider_text[PREFIX_TEXT_LEN];
-	struct group_prefix wider = *prefix;
 
-	while (wider.bits > least) {
-		addr_mask(&wider.address, --wider.bits);
-		if (group_members_lookup(&realised->members, group, &wider))
+	for (size_t i = 0; near.nr && i < absent->nr; i++) {
+		const struct group_prefix *prefix = &absent->items[i];
+		const struct group_prefix *wider =
+			prefix_list_covering(&near, &prefix->address, NULL);
+
+		if (wider && wider->bits < prefix->bits)
 			return fail_invalid(
 				"%s is part of %s, which stays in group %s: remove that",
 				prefix_format(&prefix->address, prefix->bits, text),
-				prefix_format(&wider.address, wider.bits, wider_text), group);
+				prefix_format(&wider->address, wider->bits, wider_text), group);
 	}
-	for (size_t i = 0; i < realised->members.nr_groups; i++) {
-		const struct member_group *other = &realised->members.groups[i];
-		const char *feed = strchr(other->name, MEMBERS_FEED);
-		const struct group_prefix *block;
+	return 0;
+}
 
-		if (!feed || !policy_members_are_blocks(other->name))
-			continue;
-		block = prefix_list_overlapping(&other->list, prefix);
+/* Likewise, for a feed's blocks. */
+static int check_not_in_feed(const struct member_group *feed, const struct prefix_list *absent)
+{
+	_cleanup_prefixes_ struct prefix_list near = members_overlapping(&feed->list, absent);
+	char text[PREFIX_TEXT_LEN];
+
+	for (size_t i = 0; near.nr && i < absent->nr; i++) {
+		const struct group_prefix *prefix = &absent->items[i];
+		const struct group_prefix *block = prefix_list_overlapping(&near, prefix);
+
 		if (block && block->bits < prefix->bits)
 			block = prefix;
 		if (block)
 			return fail_invalid("feed %s blocks %s: add the feed again with --except",
-					    feed + 1,
+					    strchr(feed->name, MEMBERS_FEED) + 1,
 					    prefix_format(&block->address, block->bits, text));
 	}
 	return 0;
 }
 
-/* Reduces the list to the prefixes that really join or leave the group. Those that leave get their
- * expiry time, in case the removal must be undone. Members whose expiry alone changes go to
- * `renewed`. */
-static int select_prefixes(const struct realised *realised, const char *group,
-			   struct prefix_list *list, bool in, struct prefix_list *renewed)
+/* Checks the removal of prefixes that are no members. Only a built-in group allows it. */
+static int check_absent(const struct realised *realised, const char *group,
+			const struct prefix_list *absent)
 {
 	const struct group *target = policy_members_target(realised->policy, group, NULL);
 	const bool built_in = target ? group_built_in(target) : policy_members_are_blocks(group);
-	const struct prefix_list *members = group_members_of(&realised->members, group);
-	size_t nr = 0;
+	const struct group_members *members = &realised->members;
+	int r;
 
-	for (size_t i = 0, at = 0; i < list->nr; i++) {
-		const struct group_prefix *prefix = &list->items[i];
-		const struct group_prefix *there = prefix_list_seek(members, &at, prefix);
+	if (!absent->nr)
+		return 0;
+	if (!built_in)
+		return no_member(group, &absent->items[0]);
+	r = check_not_within(group_members_of(members, group), group, absent);
+	for (size_t i = 0; i < members->nr_groups && r == 0; i++) {
+		const struct member_group *other = &members->groups[i];
 
-		if (!in && !there && !built_in)
-			return no_member(group, prefix);
-		if (!in && !there && check_not_within(realised, group, prefix) < 0)
-			return -EINVAL;
-		if (in && there && there->until != prefix->until &&
-		    prefix_list_push(renewed, prefix) < 0)
-			return fail_errno(-ENOMEM, "group %s", group);
-		if (in == !there)
-			list->items[nr++] = *(there ?: prefix);
+		if (strchr(other->name, MEMBERS_FEED) && policy_members_are_blocks(other->name))
+			r = check_not_in_feed(other, absent);
 	}
-	list->nr = nr;
-	return 0;
+	return r;
 }
 
 static void report_group(struct events *events, const char *group, size_t nr, bool in)
@@ -462,9 +496,7 @@ enum group_presence groups_presence(struct realised *realised, const char *group
 	return GROUP_ABSENT;
 }
 
-/* Reduces the plan to what really changes, and checks that. See select_prefixes(). */
-static int check_plan(struct realised *realised, struct group_plan *plan, bool binding,
-		      struct prefix_list *renewed)
+static int check_plan(struct realised *realised, const struct group_plan *plan, bool binding)
 {
 	int r;
 
@@ -472,12 +504,10 @@ static int check_plan(struct realised *realised, struct group_plan *plan, bool b
 	 * there. */
 	if (realised_lags(realised) && !binding)
 		return fail(-EIO, GROUP_LAGS_FORMAT, plan->group, realised->failure);
-	r = select_prefixes(realised, plan->group, &plan->added, true, renewed);
-	if (r == 0)
-		r = select_prefixes(realised, plan->group, &plan->removed, false, renewed);
+	r = check_absent(realised, plan->group, &plan->absent);
 	if (r < 0)
 		return r;
-	if (realised->members.nr + plan->added.nr > GROUP_MEMBERS_MAX + plan->removed.nr)
+	if (realised->members.nr + plan->joining.nr > GROUP_MEMBERS_MAX + plan->leaving.nr)
 		return fail_detail(
 			ERROR_LIMIT,
 			"all groups together have at most %u members that were added at run time",
@@ -485,120 +515,102 @@ static int check_plan(struct realised *realised, struct group_plan *plan, bool b
 	return 0;
 }
 
-int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_mode mode)
+static int carry_out(struct realised *realised, const struct group_plan *plan, bool binding)
+{
+	const struct member_changes changes =
+		changes_of(realised, plan->group, plan->joining, plan->leaving);
+	int r;
+
+	if (plan->intake && admit_intake(realised, plan))
+		return switch_to_intake(realised, plan, changes, binding);
+	r = record_members(realised, plan->group, &plan->renewed, true);
+	if (r < 0 || (!plan->joining.nr && !plan->leaving.nr))
+		return r;
+	return change_members_now(realised, changes, binding);
+}
+
+int groups_apply(struct realised *realised, const struct group_plan *plan, enum plan_mode mode)
 {
 	const char *group = plan->group;
 	const bool binding =
 		mode == PLAN_DECIDED || !plan->adds || policy_members_are_blocks(group);
-	_cleanup_prefixes_ struct prefix_list renewed = {};
 	int r;
 
 	if (!group_exists(realised, group) ||
 	    (plan->adds && mode != PLAN_DECIDED && !group_may_grow(realised, group)))
 		return fail_with(CODED(NO_GROUP, .group = group));
-	r = check_plan(realised, plan, binding, &renewed);
-	if (r < 0 || mode == PLAN_DRY_RUN)
+	r = check_plan(realised, plan, binding);
+	if (r < 0 || mode == PLAN_DRY_RUN || (!plan->added.nr && !plan->leaving.nr))
 		return r;
-	r = record_members(realised, group, &renewed, true);
-	if (r < 0 || (!plan->added.nr && !plan->removed.nr))
-		return r;
-	r = change_members_now(realised, (struct member_changes){group, plan->added, plan->removed},
-			       binding);
+	r = carry_out(realised, plan, binding);
 	if (r < 0)
 		return r;
-	if (plan->added.nr)
-		report_group(realised->events, group, plan->added.nr, true);
-	if (plan->removed.nr)
-		report_group(realised->events, group, plan->removed.nr, false);
+	if (plan->joining.nr)
+		report_group(realised->events, group, plan->joining.nr, true);
+	if (plan->leaving.nr)
+		report_group(realised->events, group, plan->leaving.nr, false);
 	return 0;
 }
 
-/* ---- Resolving an update --------------------------------------------------------------------- */
+/* ---- Planning -------------------------------------------------------------------------------- */
 
-/* Whether a member that expires at `old` gets the expiry `new` instead. 0 means never. */
-static bool replaces_expiry(uint32_t old, uint32_t new, enum expiry_kept keeps)
+static int read_plan(struct realised *realised, const struct group_update *update, bool if_present,
+		     struct group_plan *plan)
 {
-	if (old == new)
-		return false;
-	if (old == 0)
-		return keeps == KEEP_NONE;
-	return new == 0 || new > old || keeps != KEEP_LATER;
+	plan->now = groups_time(realised);
+	plan->if_present = if_present;
+	realised->trim |= json_is_string(update->removed);
+	list_for_each (addition, &update->added)
+		realised->trim |= json_is_string(addition->members);
+	return group_plan_read(plan, update);
 }
 
-static int plan_addition(const struct prefix_list *members, const struct member_addition *addition,
-			 int64_t now, struct group_plan *plan)
+struct list_intake *groups_begin_intake(struct realised *realised,
+					const struct group_update *update, bool if_present)
 {
-	_cleanup_prefixes_ struct prefix_list list = {};
-	uint32_t until = addition->until;
-	size_t at = 0;
-	int r = as_invalid(prefix_list_read(&list, addition->members, GROUP_MEMBERS_MAX));
+	_cleanup_plan_ struct group_plan plan = {};
 
-	if (r < 0)
-		return r;
-	if (list.nr)
-		plan->adds = true;
-	/* If this host's clock is behind that of the adding host, do not prolong the membership. */
-	if (addition->decided_at > now && until > addition->decided_at - now)
-		until -= (uint32_t)(addition->decided_at - now);
-	list_for_each (prefix, &list) {
-		const struct group_prefix *member = prefix_list_seek(members, &at, prefix);
-		bool changes = until == 0 || until > now;
-
-		if (member)
-			changes = replaces_expiry(member->until, until, addition->keeps);
-		if (member && !changes && until && !member->until)
-			plan->permanent++;
-		prefix->until = until;
-		if (changes && prefix_list_push(&plan->added, prefix) < 0)
-			out_of_memory();
-	}
-	return 0;
-}
-
-/* Leaves only those items in `list` that are among the `members`, and with `timed` expire. */
-static void keep_present(struct prefix_list *list, const struct prefix_list *members, bool timed)
-{
-	size_t kept = 0;
-
-	for (size_t i = 0, at = 0; i < list->nr; i++)
-		if (prefix_list_seek(members, &at, &list->items[i]) &&
-		    (!timed || members->items[at].until))
-			list->items[kept++] = list->items[i];
-	list->nr = kept;
+	if (!group_exists(realised, update->group) ||
+	    read_plan(realised, update, if_present, &plan) < 0)
+		return NULL;
+	return list_intake_begin(realised, &plan);
 }
 
 int groups_plan(struct realised *realised, const struct group_update *update, bool if_present,
-		struct group_plan *plan)
+		struct list_intake *intake, struct group_plan *plan)
 {
-	const struct prefix_list *members = group_members_of(&realised->members, update->group);
-	const int64_t now = groups_time(realised);
 	int r;
 
-	plan->group = update->group;
-	realised->trim |= json_is_string(update->removed);
-	list_for_each (addition, &update->added) {
-		realised->trim |= json_is_string(addition->members);
-		r = plan_addition(members, addition, now, plan);
-		if (r < 0)
-			return r;
-	}
-	if (update->added.nr > 1 && prefix_list_sort(&plan->added) < 0)
-		out_of_memory();
-	if (!update->removed)
+	if (intake && streq(intake->group, update->group) && list_intake_catch_up(intake)) {
+		*plan = intake->plan;
+		plan->intake = intake;
+		intake->plan = (struct group_plan){};
 		return 0;
-	r = as_invalid(prefix_list_read(&plan->removed, update->removed, GROUP_MEMBERS_MAX));
-	if (r < 0)
-		return r;
-	if (if_present)
-		keep_present(&plan->removed, members, false);
-	/* A prefix that is named for both stays. */
-	prefix_list_remove(&plan->removed, &plan->added);
-	return 0;
+	}
+	r = read_plan(realised, update, if_present, plan);
+	if (r == 0)
+		group_plan_resolve(plan, group_members_of(&realised->members, update->group));
+	return r;
+}
+
+/* Leaves only those items in `list` that are among the `members`, and with `timed` expire. */
+static void keep_present(struct prefix_list *list, const struct packed_list *members, bool timed)
+{
+	struct packed_cursor cursor = {.list = members};
+	size_t kept = 0;
+
+	list_for_each (prefix, list) {
+		const struct group_prefix *member = packed_find(&cursor, prefix);
+
+		if (member && (!timed || member->until))
+			list->items[kept++] = *prefix;
+	}
+	list->nr = kept;
 }
 
 int groups_save_reasons(struct realised *realised, const struct group_update *update)
 {
-	const struct prefix_list *members = group_members_of(&realised->members, update->group);
+	const struct packed_list *members = group_members_of(&realised->members, update->group);
 	struct db *db = realised->instance->db;
 
 	list_for_each (addition, &update->added) {
@@ -617,10 +629,4 @@ int groups_save_reasons(struct realised *realised, const struct group_update *up
 		realised->members_unsynced = true;
 	}
 	return 0;
-}
-
-void group_plan_free(struct group_plan *plan)
-{
-	prefix_list_free(&plan->added);
-	prefix_list_free(&plan->removed);
 }

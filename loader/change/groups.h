@@ -5,7 +5,7 @@
 #include <stddef.h>
 
 #include "libdfw/model/policy/group_members.h"
-#include "ops/groups/changes.h"
+#include "loader/lists/group_plan.h"
 #include "policy/policy.h"
 
 struct realised;
@@ -26,20 +26,15 @@ void groups_tick(struct realised *realised);
  * expiry times are shifted first, so that each member keeps its intended duration. */
 int64_t groups_time(struct realised *realised);
 
-/* An update of a group, resolved against this host's members and clock. */
-struct group_plan {
-	const char *group;
-	bool adds; /* the update has additions, even if none of them changes anything */
-	struct prefix_list added; /* new members, and those that get another expiry */
-	struct prefix_list removed;
-	size_t permanent; /* members that stay permanent, although the update has an expiry */
-};
-
+/* Begins to prepare a long update in a helper thread, see list_intake.h. Returns NULL if it cannot:
+ * groups_plan() and groups_apply() then do all the work, or report the error. */
+struct list_intake *groups_begin_intake(struct realised *realised,
+					const struct group_update *update, bool if_present);
 /* Fills the empty *plan, which the caller frees in any case. With `if_present`, prefixes that are
- * no members are left out of the removals. Returns 0 or fail(). */
+ * no members are left out of the removals. `intake` may be NULL, or one of another group. Returns 0
+ * or fail(). */
 int groups_plan(struct realised *realised, const struct group_update *update, bool if_present,
-		struct group_plan *plan);
-void group_plan_free(struct group_plan *plan);
+		struct list_intake *intake, struct group_plan *plan);
 
 #define GROUP_LAGS_FORMAT "group %s cannot grow while the kernel lacks the wanted state: %s"
 
@@ -49,10 +44,9 @@ enum plan_mode {
 	PLAN_DECIDED,	/* from the cluster log or an expiry: applied even if compiling fails */
 };
 
-/* Makes the additions and the removals, all or none. The plan's lists then have only
- * the prefixes that joined or left. Returns 0 or fail(); -EINVAL: no such group, or no such member
- * to remove. */
-int groups_apply(struct realised *realised, struct group_plan *plan, enum plan_mode mode);
+/* Makes the additions and the removals, all or none. Returns 0 or fail(); -EINVAL: no such group,
+ * or no such member to remove. */
+int groups_apply(struct realised *realised, const struct group_plan *plan, enum plan_mode mode);
 /* After groups_apply(): gives the added members the reason of their addition, or none. As in the
  * cluster log, an addition with an expiry leaves permanent members alone. Returns 0 or fail(). */
 int groups_save_reasons(struct realised *realised, const struct group_update *update);

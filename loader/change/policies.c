@@ -332,8 +332,8 @@ static int admit_timed_rules(struct realised *realised, struct policy *policy, b
 
 	if (policy_selects_all(policy))
 		return 0;
-	members = policy_compiled_members(&realised->members, realised->instance->config.management,
-					  policy, &nr_members);
+	members =
+		policy_compiled_members(realised->instance->config.management, policy, &nr_members);
 	if (!members)
 		return fail_errno(-ENOMEM, "cannot compile the policy");
 	r = policies_vports(realised, policy, &vports, &nr_vports);

@@ -80,11 +80,11 @@ void cluster_copy_take(struct cluster_copy *copy, struct arena *arena,
 		const struct member_group *group = &realised->members.groups[i];
 		const char *name = arena_strdup(arena, group->name);
 
-		for (size_t k = 0; k < group->list.nr && group->list.nr <= MAX_MEMBERS; k++)
-			*list_push(arena, &copy->members) =
-				(struct copied_member){name,
-						       {.address = group->list.items[k].address,
-							.prefix_bits = group->list.items[k].bits}};
+		if (group->list.nr > MAX_MEMBERS)
+			continue;
+		packed_for_each (member, &group->list)
+			*list_push(arena, &copy->members) = (struct copied_member){
+				name, {.address = member->address, .prefix_bits = member->bits}};
 	}
 }
 

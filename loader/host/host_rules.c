@@ -107,7 +107,7 @@ static void add_run_time_members(struct translation *t, struct ranges *set,
 	const struct group_members *members = &t->realised->members;
 
 	for (size_t i = 0; i < members->nr_groups; i++) {
-		const struct prefix_list *list = &members->groups[i].list;
+		const struct packed_list *list = &members->groups[i].list;
 		uint64_t space;
 
 		if (policy_members_target(t->policy, members->groups[i].name, &space) != group ||
@@ -115,7 +115,7 @@ static void add_run_time_members(struct translation *t, struct ranges *set,
 			continue;
 		if (space != DFW_SPACE_ALL && !vport_in_space(&t->own, space))
 			continue;
-		list_for_each (member, list)
+		packed_for_each (member, list)
 			if (!member->until || position == IN_DENIAL || position == WITHOUT_VPORTS)
 				add_address_prefix(t, set, &member->address, member->bits);
 	}

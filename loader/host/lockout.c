@@ -67,7 +67,8 @@ static int check_progress(const struct check *check)
 
 /* ---- The hosts ------------------------------------------------------------------------------- */
 
-bool lockout_possible(const struct vport_editor *editor)
+/* Whether any host of the cluster has a vport of its own. */
+static bool lockout_possible(const struct vport_editor *editor)
 {
 	for (size_t i = 0; i < editor->vports->nr; i++)
 		if (spec_is_host(editor->vports->list[i]->spec))
@@ -171,10 +172,10 @@ static bool nth_vital_address(const struct check *check, size_t n, struct vital_
 	return true;
 }
 
-static const struct group_prefix *find_block(const struct proposed_state *state,
-					     const struct vital_address *vital)
+static bool find_block(const struct proposed_state *state, const struct vital_address *vital,
+		       struct group_prefix *block)
 {
-	return proposed_find_member(state, POLICY_BLOCKED, vital->space, vital->address);
+	return proposed_find_member(state, POLICY_BLOCKED, vital->space, vital->address, block);
 }
 
 static int check_blocks(const struct check *check)
@@ -183,13 +184,14 @@ static int check_blocks(const struct check *check)
 	struct vital_address vital;
 
 	for (size_t n = 0; check->after.change->group && nth_vital_address(check, n, &vital); n++) {
-		const struct group_prefix *block = find_block(&check->after, &vital);
+		struct group_prefix block, earlier;
 
-		if (block && !find_block(&check->before, &vital))
+		if (find_block(&check->after, &vital, &block) &&
+		    !find_block(&check->before, &vital, &earlier))
 			return fail(-ENOLINK,
 				    "risk of a lockout: a block of %s would cut off host %s at %s. "
 				    "Nothing was changed; leave it out, or %s",
-				    prefix_format(&block->address, block->bits, prefix), vital.name,
+				    prefix_format(&block.address, block.bits, prefix), vital.name,
 				    addr_format(vital.address, address), remedy(check));
 	}
 	return 0;
@@ -206,18 +208,19 @@ struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor
 
 	check_init(&check, editor, &no_change, editor->realised->policy);
 	for (size_t n = 0; nth_vital_address(&check, n, &vital); n++) {
-		const struct group_prefix *block = find_block(&check.before, &vital);
+		struct group_prefix block;
 		struct blocked_host *host;
 		uint32_t number;
 
-		if (!block || !hash_table_number(arena, &listed, vital.address,
-						 sizeof(*vital.address), &number))
+		if (!find_block(&check.before, &vital, &block) ||
+		    !hash_table_number(arena, &listed, vital.address, sizeof(*vital.address),
+				       &number))
 			continue;
 		host = list_push(arena, &list);
 		host->name = arena_strdup(arena, vital.name);
 		host->address = arena_strdup(arena, addr_format(vital.address, address));
 		host->block =
-			arena_strdup(arena, prefix_format(&block->address, block->bits, prefix));
+			arena_strdup(arena, prefix_format(&block.address, block.bits, prefix));
 	}
 	return list;
 }

@@ -27,9 +27,6 @@
 #include "libdfw/model/host_records.h"
 #include "loader/host/proposed_state.h"
 
-/* Whether any host of the cluster has a vport of its own. */
-bool lockout_possible(const struct vport_editor *editor);
-
 /* Returns 0 if the change may be made, -ENOLINK by fail() if it is refused, or -ENOMEM. */
 int lockout_check(const struct vport_editor *editor, const struct proposed_change *change);
 /* Checks a change of one vport. `old` is NULL for a new vport, and `spec` for a deleted one. */

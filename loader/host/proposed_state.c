@@ -188,48 +188,56 @@ static bool list_belongs_to(const char *list, const char *group, uint64_t space)
 	return list[length] == '\0' || list[length] == MEMBERS_FEED;
 }
 
-/* Like prefix_list_covering(). When the worst case is evaluated, temporary members count as
- * expired. */
-static const struct group_prefix *find_covering(const struct proposed_state *state,
-						const struct prefix_list *list,
-						const struct dfw_addr *address,
-						const struct prefix_list *except)
+/* Finds the widest member that covers the address and is not in `except`, which may be NULL. When
+ * the worst case is evaluated, temporary members count as expired. */
+static bool find_covering(const struct proposed_state *state, const struct packed_list *members,
+			  const struct dfw_addr *address, const struct prefix_list *except,
+			  struct group_prefix *found)
 {
-	const struct group_prefix *found = prefix_list_covering(list, address, except);
+	struct group_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
+	_cleanup_prefixes_ struct prefix_list covers =
+		members_overlapping(members, &(struct prefix_list){.items = &single, .nr = 1});
 
-	while (found && found->until && state->evaluator.worst_time) {
-		const size_t next = (size_t)(found - list->items) + 1;
-		const struct prefix_list rest = {.items = list->items + next,
-						 .nr = list->nr - next};
-
-		found = prefix_list_covering(&rest, address, except);
+	list_for_each (cover, &covers) {
+		if (!prefix_has(&cover->address, cover->bits, address) ||
+		    (cover->until && state->evaluator.worst_time))
+			continue;
+		if (except && prefix_list_seek(except, &(size_t){0}, cover))
+			continue;
+		*found = *cover;
+		return true;
 	}
-	return found;
+	return false;
 }
 
-const struct group_prefix *proposed_find_member(const struct proposed_state *state,
-						const char *group, uint64_t space,
-						const struct dfw_addr *address)
+bool proposed_find_member(const struct proposed_state *state, const char *group, uint64_t space,
+			  const struct dfw_addr *address, struct group_prefix *found)
 {
 	const struct group_members *members = &state->editor->realised->members;
 	const struct proposed_change *change = state->change;
 	const bool adds = change->group && change->action != MEMBERS_REMOVE;
-	const struct group_prefix *found = NULL;
+	const struct group_prefix *added = NULL;
+	bool is_found = false;
 
 	if (adds && list_belongs_to(change->group, group, space))
-		found = prefix_list_covering(change->members, address, NULL);
-	for (size_t i = 0; i < members->nr_groups && !found; i++) {
+		added = prefix_list_covering(change->members, address, NULL);
+	if (added) {
+		*found = *added;
+		return true;
+	}
+	for (size_t i = 0; i < members->nr_groups && !is_found; i++) {
 		const struct member_group *list = &members->groups[i];
 		const bool changes = change->group && strcmp(change->group, list->name) == 0;
 
 		if (!list_belongs_to(list->name, group, space))
 			continue;
 		if (!changes || change->action == MEMBERS_ADD)
-			found = find_covering(state, &list->list, address, NULL);
+			is_found = find_covering(state, &list->list, address, NULL, found);
 		else if (change->action == MEMBERS_REMOVE)
-			found = find_covering(state, &list->list, address, change->members);
+			is_found =
+				find_covering(state, &list->list, address, change->members, found);
 	}
-	return found;
+	return is_found;
 }
 
 static bool is_configured_management(const struct config *config, const struct dfw_addr *address)
@@ -264,7 +272,8 @@ static bool has_member(const void *data, const struct group *group, const struct
 
 	if (configuration_applies && is_configured_management(proposed_config(at->state), address))
 		return true;
-	return proposed_find_member(at->state, group->name, space, address);
+	return proposed_find_member(at->state, group->name, space, address,
+				    &(struct group_prefix){});
 }
 
 /* ---- Connections ----------------------------------------------------------------------------- */

@@ -79,10 +79,9 @@ struct peer proposed_find_peer(const struct proposed_state *state, uint64_t spac
 			       const struct dfw_addr *address);
 /* Whether the peer has a vport that drops denied packets. */
 bool proposed_enforces(const struct proposed_state *state, const struct peer *peer);
-/* Returns the member that was added to the group at run time and covers the address, or NULL. */
-const struct group_prefix *proposed_find_member(const struct proposed_state *state,
-						const char *group, uint64_t space,
-						const struct dfw_addr *address);
+/* Whether a member that was added to the group at run time covers the address. *found gets it. */
+bool proposed_find_member(const struct proposed_state *state, const char *group, uint64_t space,
+			  const struct dfw_addr *address, struct group_prefix *found);
 
 /* Whether the client's vport (DFW_OUT) or the server's (DFW_IN) admits the connection. *denial gets
  * the deciding rule in either case. */

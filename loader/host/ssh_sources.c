@@ -99,6 +99,18 @@ static void add_prefix_list(struct source_search *search, const struct prefix_li
 	add_source(search, &source);
 }
 
+/* Like add_prefix_list(). Of a long list it unpacks only some evenly spread members. */
+static void add_members(struct source_search *search, const struct packed_list *members,
+			const char *owner)
+{
+	const size_t nr = MIN(members->nr, (size_t)SOURCE_SAMPLES * LONG_LIST);
+	_cleanup_prefixes_ struct prefix_list some = {};
+
+	for (size_t i = 0; i < nr; i++)
+		*list_push(NULL, &some) = packed_list_item(members, i * members->nr / nr);
+	add_prefix_list(search, &some, owner);
+}
+
 static bool compares_with_host(const struct source_search *search, const struct policy_vport *vport)
 {
 	for (size_t i = 0; i < search->nr_hosts; i++) {
@@ -186,7 +198,7 @@ static void add_group(struct source_search *search, const struct group *group)
 	add_operands(search, &group->members, group->name);
 	for (size_t i = 0; i < members->nr_groups; i++)
 		if (policy_members_target(policy, members->groups[i].name, NULL) == group)
-			add_prefix_list(search, &members->groups[i].list, group->name);
+			add_members(search, &members->groups[i].list, group->name);
 }
 
 static void add_management(struct source_search *search)

@@ -106,12 +106,26 @@ int listed_write(struct listed *listed, const struct object *object)
 	return 0;
 }
 
+void listed_commit_copy(struct address_list *list)
+{
+	address_list_commit(list);
+	if (has_many_dead(&list->now))
+		list_tree_compact(&list->now);
+}
+
 void listed_defer(struct listed *listed)
 {
-	address_list_commit(&listed->list);
-	if (has_many_dead(&listed->list.now))
-		list_tree_compact(&listed->list.now);
+	listed_commit_copy(&listed->list);
 	listed->stale = true;
+}
+
+int listed_swap(struct listed *listed, const struct object *object, struct address_list *list)
+{
+	const struct address_list old = listed->list;
+
+	listed->list = *list;
+	*list = old;
+	return replace_array(listed, object);
 }
 
 bool listed_is_untidy(const struct listed *listed)

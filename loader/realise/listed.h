@@ -28,6 +28,11 @@ int listed_restore(struct listed *listed, const struct object *object, bool *cha
 int listed_write(struct listed *listed, const struct object *object);
 /* Commits the planned change only in dfwd, and leaves the list stale. */
 void listed_defer(struct listed *listed);
+/* Commits the planned change of a list that no array has, and compacts it if that is due. */
+void listed_commit_copy(struct address_list *list);
+/* Exchanges dfwd's list with `list`, and writes it. The active tables must already have the address
+ * classes that it needs. After an error the list is stale. */
+int listed_swap(struct listed *listed, const struct object *object, struct address_list *list);
 /* Whether listed_tidy() would free much memory, or spare a later change the work. */
 bool listed_is_untidy(const struct listed *listed);
 /* Replaces the kernel's array by one without dead nodes. */

@@ -335,19 +335,6 @@ static int finish(struct live *live, const struct object *object, struct compile
 	return r;
 }
 
-int live_change_members(struct live *live, const struct object *object,
-			const struct policy_member *members, size_t nr, bool in, bool *changed)
-{
-	struct compiled_changes changes;
-	int r = -ENOTSUP;
-
-	*changed = false;
-	if (!live->compiled)
-		return r;
-	r = compiled_change_members(live->compiled, members, nr, in, &changes);
-	return finish(live, object, &changes, r, changed);
-}
-
 int live_follow_list(struct live *live, const struct object *object)
 {
 	struct compiled_changes changes;

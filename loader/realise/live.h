@@ -47,11 +47,9 @@ bool live_same_tables(const struct live *live, const struct compiled *compiled);
 int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ruleset, size_t near,
 		      uint32_t *index, struct row_maps *maps);
 
-/* These three change the active tables in place. After -ENOSPC or -ENOTSUP, the caller must compile
+/* These two change the active tables in place. After -ENOSPC or -ENOTSUP, the caller must compile
  * and install new ones. *changed is set if address entries were written, so that flows must be
  * checked against the rules again. */
-int live_change_members(struct live *live, const struct object *object,
-			const struct policy_member *members, size_t nr, bool in, bool *changed);
 int live_follow_list(struct live *live, const struct object *object);
 int live_change_vports(struct live *live, const struct object *object,
 		       struct resolution *resolution, bool *changed);

@@ -63,7 +63,7 @@ static bool is_listed_as_block(const struct realised *realised, uint64_t space,
 		const char *name = realised->members.groups[i].name;
 
 		if (policy_members_are_blocks(name) && policy_members_space(name) == space &&
-		    group_members_lookup(&realised->members, name, prefix))
+		    group_members_have(&realised->members, name, prefix))
 			return true;
 	}
 	return false;
@@ -237,10 +237,13 @@ static int copy_blocks(struct realised *realised)
 
 	for (size_t i = 0; i < realised->members.nr_groups && r == 0; i++) {
 		const struct member_group *group = &realised->members.groups[i];
+		_cleanup_prefixes_ struct prefix_list list = {};
 
-		if (policy_members_are_blocks(group->name))
-			r = set_prefixes(realised, subject_key(DFW_OVERRIDE_BLOCK, 0), group->name,
-					 &group->list, true);
+		if (!policy_members_are_blocks(group->name))
+			continue;
+		list = packed_list_unpack(&group->list);
+		r = set_prefixes(realised, subject_key(DFW_OVERRIDE_BLOCK, 0), group->name, &list,
+				 true);
 	}
 	return r;
 }

@@ -213,8 +213,8 @@ int realised_compile(const struct realised *realised, const struct policy *polic
 		     struct policy_errors *errors)
 {
 	size_t nr_members = 0;
-	_cleanup_free_ struct policy_member *members = policy_compiled_members(
-		&realised->members, realised->instance->config.management, policy, &nr_members);
+	_cleanup_free_ struct policy_member *members =
+		policy_compiled_members(realised->instance->config.management, policy, &nr_members);
 
 	if (!members)
 		return -ENOMEM;

@@ -13,6 +13,17 @@
 #include "libdfw/model/policy/inventory.h"
 #include "loader/realise/steering.h"
 
+/* Changes of members, in their order. */
+struct member_journal {
+	LIST_OF(struct journaled_change {
+		const char *group; /* the name in realised.members */
+		struct prefix_list members;
+		bool in;
+	});
+	size_t nr_members;
+	bool is_incomplete;
+};
+
 /* What the kernel enforces now: the active revision (the policy, compiled for the present vports),
  * and the inputs from which it was built. */
 struct realised {
@@ -53,7 +64,8 @@ struct realised {
 	/* The last changes of `members` are written, but not synced to disk. */
 	bool members_unsynced;
 	bool members_unsaved; /* the database lacks a change of members */
-	struct listed lists;  /* those that hold in all address spaces */
+	struct listed lists;
+	struct member_journal *journal; /* NULL, unless a long update is being prepared */
 	/* a large list of members was processed, so malloc_trim() is due */
 	bool trim;
 	char policy_object[POLICY_OBJECT_LEN]; /* the policy's hash in a cluster, or "" */

@@ -254,7 +254,8 @@ static int find_blocked(const struct dfwd_request *request, struct arena *arena,
 
 	list_for_each (text, &query->addresses)
 		if (addr_parse(*text, &address) == 0 &&
-		    proposed_find_member(&now, POLICY_BLOCKED, DFW_SPACE_DEFAULT, &address))
+		    proposed_find_member(&now, POLICY_BLOCKED, DFW_SPACE_DEFAULT, &address,
+					 &(struct group_prefix){}))
 			*list_push(arena, result) = *text;
 	return 0;
 }
@@ -315,10 +316,13 @@ static int read_followed_parts(const struct dfwd_request *request, struct arena 
 	result->parts = parts;
 	for (size_t i = 0; known->hash && i < realised->members.nr_groups; i++) {
 		const struct member_group *group = &realised->members.groups[i];
+		_cleanup_prefixes_ struct prefix_list list = {};
 
-		if (policy_members_are_followed(realised->policy, group->name))
-			*list_push(arena, &result->members) = (struct followed_members){
-				group->name, encode_prefixes(arena, &group->list)};
+		if (!policy_members_are_followed(realised->policy, group->name))
+			continue;
+		list = packed_list_unpack(&group->list);
+		*list_push(arena, &result->members) =
+			(struct followed_members){group->name, encode_prefixes(arena, &list)};
 	}
 	return 0;
 }

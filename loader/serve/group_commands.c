@@ -11,7 +11,11 @@
 #include "loader/change/groups.h"
 #include "common/base/addr.h"
 #include "loader/host/lockout.h"
+#include "loader/serve/group_commands.h"
 #include "loader/serve/request.h"
+
+#define LONG_UPDATE	    2000 /* prefixes; a longer update is prepared in a helper thread */
+#define PACKED_PREFIX_BYTES 3	 /* about the size of a prefix in a packed list */
 
 /* Whether the list must not cover a vport. Nobody reviews a feed, and a rule may deny its group. */
 static bool must_spare_vports(const char *name)
@@ -82,13 +86,15 @@ static int check_change(const struct dfwd *d, struct arena *arena,
 }
 
 /* Returns a sentence about the first removed prefix of which the list covers a part, or NULL. */
-static const char *describe_cover(struct arena *arena, const struct prefix_list *list,
+static const char *describe_cover(struct arena *arena, const struct packed_list *list,
 				  const struct prefix_list *removed)
 {
+	_cleanup_prefixes_ struct prefix_list near = members_overlapping(list, removed);
 	char text[PREFIX_TEXT_LEN], cover_text[PREFIX_TEXT_LEN];
 
-	list_for_each (one, removed) {
-		const struct group_prefix *cover = prefix_list_overlapping(list, one);
+	for (size_t i = 0; near.nr && i < removed->nr; i++) {
+		const struct group_prefix *one = &removed->items[i];
+		const struct group_prefix *cover = prefix_list_overlapping(&near, one);
 
 		if (cover)
 			return arena_printf(
@@ -126,8 +132,9 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 			   const struct host_members_arguments *arguments,
 			   const struct group_update *update, struct members_result *result)
 {
-	_cleanup_(group_plan_free) struct group_plan plan = {};
-	int r = groups_plan(&d->realised, update, arguments->if_present, &plan);
+	_cleanup_plan_ struct group_plan plan = {};
+	int r = groups_plan(&d->realised, update, arguments->if_present, d->policy_queue.intake,
+			    &plan);
 
 	if (r < 0)
 		return r;
@@ -152,32 +159,45 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	result->group = update->group;
 	result->members = group_members_of(&d->realised.members, update->group)->nr;
 	if (arguments->dry_run)
-		result->members += plan.added.nr - plan.removed.nr;
+		result->members += plan.joining.nr - plan.leaving.nr;
 	if (!arguments->dry_run && !arguments->if_present)
-		find_still_covered(&d->realised.members, arena, &plan.removed, result);
+		find_still_covered(&d->realised.members, arena, &plan.leaving, result);
 	result->permanent = plan.permanent;
 	if (plan.adds)
-		result->added = SOME_I64(plan.added.nr);
+		result->added = SOME_I64(plan.joining.nr);
 	if (!plan.adds || arguments->removed)
-		result->removed = SOME_I64(plan.removed.nr);
+		result->removed = SOME_I64(plan.leaving.nr);
 	return 0;
+}
+
+/* `now` is in seconds since 1970. */
+static struct group_update requested_update(struct arena *arena,
+					    const struct host_members_arguments *arguments,
+					    bool adds, int64_t now)
+{
+	const struct members_change *change = &arguments->change;
+	struct member_addition addition = {
+		.members = change->members, .reason = change->reason, .keeps = KEEP_PERMANENT};
+	struct group_update update = {.group = change->name, .removed = change->members};
+
+	if (!adds)
+		return update;
+	if (change->seconds > 0)
+		addition.until = (uint32_t)(now + MIN(change->seconds, UINT32_MAX - now));
+	*list_push(arena, &update.added) = addition;
+	update.removed = arguments->removed;
+	return update;
 }
 
 static int add_members(const struct dfwd_request *request, struct arena *arena,
 		       const struct host_members_arguments *arguments,
 		       struct members_result *result)
 {
-	const struct members_change *change = &arguments->change;
 	const int64_t now = groups_time(&request->d->realised);
-	struct member_addition addition = {
-		.members = change->members, .reason = change->reason, .keeps = KEEP_PERMANENT};
-	struct group_update update = {.group = change->name, .removed = arguments->removed};
+	const struct group_update update = requested_update(arena, arguments, true, now);
 
-	if (change->seconds > UINT32_MAX - now)
+	if (arguments->change.seconds > UINT32_MAX - now)
 		return fail_invalid("seconds: the time is too long");
-	if (change->seconds > 0)
-		addition.until = (uint32_t)(now + change->seconds);
-	*list_push(arena, &update.added) = addition;
 	return apply_requested(request->d, arena, arguments, &update, result);
 }
 DFWD_SERVES(members_add, add_members);
@@ -186,24 +206,24 @@ static int remove_members(const struct dfwd_request *request, struct arena *aren
 			  const struct host_members_arguments *arguments,
 			  struct members_result *result)
 {
-	const struct group_update update = {.group = arguments->change.name,
-					    .removed = arguments->change.members};
+	const struct group_update update = requested_update(arena, arguments, false, 0);
 
 	return apply_requested(request->d, arena, arguments, &update, result);
 }
 DFWD_SERVES(members_del, remove_members);
 
-static struct group_outcome apply_decided(struct realised *realised, struct arena *arena,
+static struct group_outcome apply_decided(struct dfwd *d, struct arena *arena,
 					  const struct group_update *update)
 {
+	struct realised *realised = &d->realised;
 	struct group_outcome outcome = {.group = update->group,
 					.presence = groups_presence(realised, update->group)};
-	_cleanup_(group_plan_free) struct group_plan plan = {};
+	_cleanup_plan_ struct group_plan plan = {};
 	int r;
 
 	if (outcome.presence != GROUP_PRESENT)
 		return outcome;
-	r = groups_plan(realised, update, true, &plan);
+	r = groups_plan(realised, update, true, d->policy_queue.intake, &plan);
 	if (r == 0)
 		r = groups_apply(realised, &plan, PLAN_DECIDED);
 	if (r == 0 && groups_save_reasons(realised, update) < 0)
@@ -226,7 +246,7 @@ static int follow_log(const struct dfwd_request *request, struct arena *arena,
 	int r;
 
 	list_for_each (update, &change->groups)
-		*list_push(arena, &result->groups) = apply_decided(&d->realised, arena, update);
+		*list_push(arena, &result->groups) = apply_decided(d, arena, update);
 	r = groups_sync(&d->realised);
 	if (r < 0)
 		result->unsaved = arena_strdup(arena, failure_text(r));
@@ -235,6 +255,70 @@ static int follow_log(const struct dfwd_request *request, struct arena *arena,
 	return 0;
 }
 DFWD_SERVES(link_change, follow_log);
+
+/* ---- Long updates ---------------------------------------------------------------------------- */
+
+/* Estimates the number of prefixes in a list, without reading it. */
+static size_t estimate_length(const json_t *list)
+{
+	return json_array_size(list) + json_string_length(list) / PACKED_PREFIX_BYTES;
+}
+
+static size_t estimate_update(const struct group_update *update)
+{
+	size_t nr = estimate_length(update->removed);
+
+	list_for_each (addition, &update->added)
+		nr += estimate_length(addition->members);
+	return nr;
+}
+
+/* Returns the call's longest update of a group, which is empty if there is none. */
+static struct group_update longest_update(const struct control_call *call, struct arena *arena,
+					  bool *if_present)
+{
+	const json_t *json = call->request->arguments;
+	const bool adds = call->operation == OPERATION(members_add);
+	struct host_members_arguments arguments;
+	struct group_update longest = {};
+	struct state_change change;
+	struct dfwd *d = call->daemon;
+
+	*if_present = true;
+	if (call->operation == OPERATION(link_change) &&
+	    record_decode(state_change, json, arena, &change) == 0) {
+		list_for_each (update, &change.groups)
+			if (estimate_update(update) > estimate_update(&longest))
+				longest = *update;
+	}
+	if ((adds || call->operation == OPERATION(members_del)) &&
+	    record_decode(host_members_arguments, json, arena, &arguments) == 0 &&
+	    !arguments.dry_run) {
+		*if_present = arguments.if_present;
+		longest = requested_update(arena, &arguments, adds, groups_time(&d->realised));
+	}
+	return longest;
+}
+
+bool group_call_is_long(const struct control_call *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct group_update update = longest_update(call, &arena, &(bool){false});
+
+	return estimate_update(&update) > LONG_UPDATE;
+}
+
+struct list_intake *group_call_begin_intake(const struct control_call *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	bool if_present;
+	const struct group_update update = longest_update(call, &arena, &if_present);
+	struct dfwd *d = call->daemon;
+
+	return groups_begin_intake(&d->realised, &update, if_present);
+}
+
+/* ---- Comparing ------------------------------------------------------------------------------- */
 
 /* Whether the change only removes members that are kept for a rollback. */
 static bool removes_kept_members(const struct realised *realised,
@@ -257,10 +341,10 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 			   struct members_difference *result)
 {
 	const struct members_change *change = &arguments->change;
-	_cleanup_prefixes_ struct prefix_list list = {};
+	_cleanup_prefixes_ struct prefix_list list = {}, members = {};
 	enum members_action action = MEMBERS_ADD;
 	struct dfwd *d = request->d;
-	int r = 0;
+	int r;
 
 	if (!policy_members_target(d->realised.policy, change->name, NULL) &&
 	    !removes_kept_members(&d->realised, arguments))
@@ -270,13 +354,13 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 		action = MEMBERS_REPLACE;
 	else if (arguments->remove)
 		action = MEMBERS_REMOVE;
-	if (lockout_possible(&d->editor) || must_spare_vports(change->name))
-		r = as_invalid(prefix_list_read(&list, change->members, GROUP_MEMBERS_MAX));
+	r = as_invalid(prefix_list_read(&list, change->members, GROUP_MEMBERS_MAX));
 	if (r == 0)
 		r = check_change(d, arena, change, &list, action, &result->covered);
 	if (r < 0)
 		return r;
-	return members_compare(group_members_of(&d->realised.members, change->name), change, arena,
-			       result);
+	members = packed_list_unpack(group_members_of(&d->realised.members, change->name));
+	members_compare(&members, &list, arena, result);
+	return 0;
 }
 DFWD_SERVES(members_compare, compare_members);

@@ -10,7 +10,9 @@
 #include "ops/policy/policy_diff.h"
 #include "ops/policy/policy_records.h"
 #include "ops/policy/preflight.h"
+#include "loader/lists/list_intake.h"
 #include "loader/change/policies.h"
+#include "loader/serve/group_commands.h"
 #include "common/base/word_list.h"
 #include "common/system/sandbox.h"
 #include "ops/policy/policy_follow.h"
@@ -19,6 +21,8 @@
 #define MAX_QUEUED 64 /* calls of one kind */
 #define RESERVED   8  /* the last places, which users of the API do not get */
 #define USER_SHARE 8  /* the most for one user of the API; only one once half are taken */
+
+#define INTAKE_POLL_MS 5
 
 /* How long the sandbox of a cluster's generation waits for the next step of its rollout. */
 #define ROLLOUT_WAIT_NS (10 * SECOND_NS)
@@ -32,14 +36,12 @@ enum call_kind {
 	/* a change of vports or groups, postponed because such changes keep restarting a
 	 * compilation */
 	CALL_DEFERRED,
+	CALL_LIST, /* a long update of a group, which a helper thread prepares */
 	CALL_NOT_QUEUED,
 };
 
-static const size_t max_running[] = {[CALL_DRY_RUN] = 1,
-				     [CALL_PROBE] = 1,
-				     [CALL_APPLY] = 2,
-				     [CALL_ROLLOUT] = 1,
-				     [CALL_DEFERRED] = 1};
+static const size_t max_running[] = {[CALL_DRY_RUN] = 1, [CALL_PROBE] = 1,    [CALL_APPLY] = 2,
+				     [CALL_ROLLOUT] = 1, [CALL_DEFERRED] = 1, [CALL_LIST] = 1};
 
 struct queued_call {
 	struct queued_call *next;
@@ -52,6 +54,7 @@ struct queued_call {
 	struct rpc_request request; /* a copy in `arena` */
 	struct arena arena;
 	struct sandbox_task task;
+	struct list_intake *intake; /* of a CALL_LIST that has begun */
 };
 
 static enum call_kind kind_of_call(const struct operation *operation)
@@ -207,8 +210,9 @@ static void remove_call(struct policy_queue *queue, struct queued_call **link)
 
 	pass_turn(queued);
 	*link = queued->next;
-	if (queued->kind != CALL_DEFERRED)
+	if (queued->kind < CALL_DEFERRED)
 		queue->nr--;
+	list_intake_free(queued->intake);
 	sandbox_task_free(&queued->task);
 	arena_free(&queued->arena);
 	free(queued);
@@ -237,18 +241,24 @@ static const struct operation *prerequisite_of(const struct operation *next)
 	return NULL;
 }
 
-/* Runs the deferred calls of dfwsyncd on which its next one relies. */
+/* Runs the queued calls of dfwsyncd on which its next one relies. Other changes from the cluster
+ * log may overtake a long one, since dfwsyncd sends none that concerns the same members. */
 static void keep_link_in_order(struct policy_queue *queue, const struct operation *next)
 {
 	const struct operation *prerequisite = prerequisite_of(next);
 	struct queued_call **link = &queue->first;
 
 	while (prerequisite && *link) {
-		if ((*link)->cancelled || (*link)->call->operation != prerequisite) {
+		const bool is_overtaken = (*link)->kind == CALL_LIST && next == prerequisite;
+
+		if ((*link)->cancelled || (*link)->call->operation != prerequisite ||
+		    is_overtaken) {
 			link = &(*link)->next;
 			continue;
 		}
+		queue->intake = (*link)->intake;
 		queue->attempt((*link)->call);
+		queue->intake = NULL;
 		failure_forget();
 		remove_call(queue, link);
 	}
@@ -275,7 +285,7 @@ static void append_call(struct policy_queue *queue, struct control_call *call, e
 	record_copy(rpc_request, &queued->arena, &queued->request, call->request);
 	call->request = &queued->request;
 	queued->user = user_of_call(call);
-	if (kind != CALL_DEFERRED)
+	if (kind < CALL_DEFERRED)
 		queue->nr++;
 }
 
@@ -296,7 +306,11 @@ int policy_queue_submit(struct policy_queue *queue, struct control_call *call)
 	if (policy_queue_defers_changes(queue) && may_be_deferred(call) &&
 	    has_place(queue, call, CALL_DEFERRED))
 		kind = CALL_DEFERRED;
-	if (kind == CALL_NOT_QUEUED || overtakes || !sandbox_enabled()) {
+	if (overtakes || !sandbox_enabled())
+		kind = CALL_NOT_QUEUED;
+	if (group_call_is_long(call))
+		kind = CALL_LIST;
+	if (kind == CALL_NOT_QUEUED) {
 		queue->attempt(call);
 		return 0;
 	}
@@ -329,6 +343,26 @@ static void keep_for_next_step(struct policy_queue *queue, struct sandbox_task *
 	queue->rollout_expires_ns = monotonic_ns() + ROLLOUT_WAIT_NS;
 }
 
+/* Like advance_call(), for a CALL_LIST. */
+static bool advance_list(struct policy_queue *queue, struct queued_call *queued)
+{
+	const bool begins = !queued->intake;
+	const bool is_deferred =
+		policy_queue_defers_changes(queue) && may_be_deferred(queued->call);
+
+	if (begins)
+		queued->intake = group_call_begin_intake(queued->call);
+	if (queued->intake && (begins || is_deferred || !list_intake_is_done(queued->intake))) {
+		loop_wake(queue->loop, queue->loop->now_ms + INTAKE_POLL_MS);
+		return false;
+	}
+	failure_forget();
+	queue->intake = queued->intake;
+	run_deferred(queue, queued->call);
+	queue->intake = NULL;
+	return true;
+}
+
 /* Does what is due for a call, and returns whether it has ended. */
 static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 {
@@ -344,6 +378,8 @@ static bool advance_call(struct policy_queue *queue, struct queued_call *queued)
 		run_deferred(queue, queued->call);
 		return true;
 	}
+	if (queued->kind == CALL_LIST)
+		return advance_list(queue, queued);
 	if (task->awaited && !sandbox_task_step(task))
 		return false;
 	if ((queued->kind == CALL_ROLLOUT || operation == OPERATION(link_policy_check)) &&
@@ -370,6 +406,8 @@ static bool advance_and_watch(struct policy_queue *queue, struct queued_call *qu
 		loop_remove(queue->loop, sandbox_task_pollfd(&queued->task).fd);
 	if (advance_call(queue, queued))
 		return true;
+	if (!queued->task.awaited)
+		return false;
 	/* If this fails, dfwd's ticks still wake the loop. */
 	child = sandbox_task_pollfd(&queued->task);
 	loop_add(queue->loop, child.fd, (uint32_t)child.events, wake_loop, NULL);
@@ -387,6 +425,11 @@ static bool must_wait(const struct policy_queue *queue, const struct queued_call
 	return waits_for_own_call(queue, queued);
 }
 
+static bool is_call_running(const struct queued_call *queued)
+{
+	return queued->task.awaited || queued->intake;
+}
+
 void policy_queue_turn(struct policy_queue *queue)
 {
 	size_t nr_running[ARRAY_SIZE(max_running)] = {};
@@ -395,11 +438,11 @@ void policy_queue_turn(struct policy_queue *queue)
 	if (monotonic_ns() >= queue->rollout_expires_ns)
 		sandbox_task_free(&queue->rollout);
 	for (const struct queued_call *queued = queue->first; queued; queued = queued->next)
-		if (queued->task.awaited)
+		if (is_call_running(queued))
 			nr_running[queued->kind]++;
 	while (*link) {
 		struct queued_call *queued = *link;
-		const bool is_running = queued->task.awaited;
+		const bool is_running = is_call_running(queued);
 		const bool may_run = nr_running[queued->kind] < max_running[queued->kind] &&
 				     !must_wait(queue, queued);
 		const bool is_due = is_running || may_run || queued->cancelled;

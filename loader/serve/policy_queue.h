@@ -9,7 +9,9 @@
  *
  * A change of vports or group members makes the compilation start over. Once that has happened
  * several times, these changes are deferred until the request has ended. Quarantines, blocked
- * addresses, rollbacks and migrations are never deferred. */
+ * addresses, rollbacks and migrations are never deferred.
+ *
+ * A long update of a group waits here, too, while a helper thread prepares it. */
 
 #include "ops/rpc/server.h"
 #include "common/system/loop.h"
@@ -22,9 +24,10 @@ struct policy_queue {
 	const struct policies *policies;
 	/* Runs the call's handler, and ends the call unless its task is suspended. */
 	void (*attempt)(struct control_call *call);
-	struct queued_call *first; /* in the order of arrival */
-	size_t nr;		   /* without the deferred changes */
-	uint64_t waited_ns;	   /* during an attempt: how long its call has been in the queue */
+	struct queued_call *first;  /* in the order of arrival */
+	size_t nr;		    /* those that bring a policy */
+	uint64_t waited_ns;	    /* during an attempt: how long its call has been in the queue */
+	struct list_intake *intake; /* during an attempt: what was prepared for it, or NULL */
 	/* A cluster rolls a new policy out in several requests. This holds what the latest one has
 	 * parsed and compiled, so that the next compiles again only if the input has changed. */
 	struct sandbox_task rollout;

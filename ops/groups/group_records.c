@@ -49,34 +49,28 @@ RECORD_DEFINE(host_members_arguments, HOST_MEMBERS_ARGUMENTS_FIELDS);
 RECORD_DEFINE(members_compare_arguments, MEMBERS_COMPARE_ARGUMENTS_FIELDS);
 RECORD_DEFINE(members_difference, MEMBERS_DIFFERENCE_FIELDS);
 
-int members_compare(const struct prefix_list *members, const struct members_change *wanted,
-		    struct arena *arena, struct members_difference *difference)
+void members_compare(struct prefix_list *members, struct prefix_list *wanted, struct arena *arena,
+		     struct members_difference *difference)
 {
-	_cleanup_prefixes_ struct prefix_list list = {}, extra = {};
-	int r = as_invalid(prefix_list_read(&list, wanted->members, GROUP_MEMBERS_MAX));
-	size_t nr = 0, passed = 0;
+	size_t nr_missing = 0, nr_extra = 0, at = 0;
 
-	if (r < 0)
-		return r;
-	for (size_t i = 0, at = 0; i < list.nr && r == 0; i++) {
-		const struct group_prefix *there = prefix_list_seek(members, &at, &list.items[i]);
+	list_for_each (prefix, wanted) {
+		const struct group_prefix *there = NULL;
 
-		while (passed < at && r == 0)
-			r = prefix_list_push(&extra, &members->items[passed++]);
-		if (there)
-			passed = at + 1;
+		while (at < members->nr && prefix_sorts_before(&members->items[at], prefix))
+			members->items[nr_extra++] = members->items[at++];
+		if (at < members->nr && !prefix_sorts_before(prefix, &members->items[at]))
+			there = &members->items[at++];
 		if (!there || there->until)
-			list.items[nr++] = list.items[i];
+			wanted->items[nr_missing++] = *prefix;
 	}
-	while (passed < members->nr && r == 0)
-		r = prefix_list_push(&extra, &members->items[passed++]);
-	list.nr = nr;
-	if (r < 0)
-		return fail_errno(r, "cannot compare the lists");
-	difference->missing = encode_prefixes(arena, &list);
-	difference->extra = encode_prefixes(arena, &extra);
+	while (at < members->nr)
+		members->items[nr_extra++] = members->items[at++];
 	difference->members = (uint32_t)members->nr;
-	return 0;
+	wanted->nr = nr_missing;
+	members->nr = nr_extra;
+	difference->missing = encode_prefixes(arena, wanted);
+	difference->extra = encode_prefixes(arena, members);
 }
 
 int given_reason_check(const char *reason)

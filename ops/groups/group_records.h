@@ -147,8 +147,8 @@ OPERATION_DECLARE(record_compare, members_compare_arguments, members_difference)
 /* Checks the reason for a block or a quarantine, which may be NULL. Returns 0 or fail(). */
 int given_reason_check(const char *reason);
 
-/* Compares a group's sorted members with the list of `wanted`. Returns 0 or fail(). */
-int members_compare(const struct prefix_list *members, const struct members_change *wanted,
-		    struct arena *arena, struct members_difference *difference);
+/* Compares a group's members with a list. Both are sorted, and are reduced to their differences. */
+void members_compare(struct prefix_list *members, struct prefix_list *wanted, struct arena *arena,
+		     struct members_difference *difference);
 
 #endif

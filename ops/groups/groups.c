@@ -261,7 +261,8 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 	const char *feed = strchr(some->name, MEMBERS_FEED);
 	const char *network = strchr(some->name, MEMBERS_ZONE);
 	const size_t nr = some->list.nr;
-	_cleanup_free_ struct group_prefix *added = must_have(calloc(nr + 1, sizeof(*added)));
+	_cleanup_prefixes_ struct prefix_list list = packed_list_unpack(&some->list);
+	struct group_prefix *added = list.items;
 	const bool has_reasons = saved_reasons_exist(reading->db, some->name);
 	const int64_t now = time(NULL);
 	int r = 0;
@@ -270,9 +271,8 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 		feed = arena_strdup(reading->arena, feed + 1);
 	if (network)
 		network = arena_strdup(reading->arena, network + 1);
-	for (size_t i = 0; i < nr; i++)
-		added[i] = some->list.items[i];
-	qsort(added, nr, sizeof(*added), compare_added);
+	if (nr)
+		qsort(added, nr, sizeof(*added), compare_added);
 	for (size_t i = 0; i < nr && r == 0; i++) {
 		struct group_address row =
 			row_of_prefix(reading->arena, &added[i].address, added[i].bits);

@@ -133,9 +133,9 @@ static const bool *find_reached_groups(struct arena *arena, const struct policy 
 	return reached;
 }
 
-/* Lists the group members, added at run time, that count against the tier's quota: all members of
- * its own groups, but of other groups nested in them only those limited to one address space. The
- * rest cost nothing extra, since the address list has them only once. */
+/* Lists the group members, added at run time, that count against the tier's quota: those of its own
+ * groups. Members of other groups nested in them cost nothing extra, since the address list has
+ * them only once. */
 static void list_members(struct arena *arena, const struct group_members *all, const bool *reached,
 			 struct quota_request *request)
 {
@@ -149,9 +149,9 @@ static void list_members(struct arena *arena, const struct group_members *all, c
 
 		if (!group || !reached[group->index])
 			continue;
-		if (space == DFW_SPACE_ALL && !quota_tier_pays(policy, request->tier, group->name))
+		if (!quota_tier_pays(policy, request->tier, group->name))
 			continue;
-		list_for_each (prefix, &all->groups[i].list)
+		packed_for_each (prefix, &all->groups[i].list)
 			*list_push(arena, &members) =
 				(struct policy_member){group, prefix->address, prefix->bits, space};
 	}

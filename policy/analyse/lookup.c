@@ -170,7 +170,7 @@ uint32_t lookup_address(const struct compiled *compiled, uint64_t space,
 				 ? address_space_class(&compiler->addresses, own_space, address)
 				 : 0;
 
-	if (class || address_space_exact(&compiler->addresses, address, &class))
+	if (class || address_space_exact(&compiler->addresses, DFW_SPACE_ALL, address, &class))
 		return class;
 	if (addr_is_v4(address))
 		return v4_class(&compiler->v4, address);

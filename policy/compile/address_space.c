@@ -698,22 +698,22 @@ int address_space_change(struct address_space *space, uint64_t layer,
 	return 0;
 }
 
-int address_space_pair(struct address_space *space, const struct dfw_addr *key, uint32_t class,
-		       const uint32_t *sets, size_t nr, struct address_changes *changes)
+int address_space_pair(struct address_space *space, uint64_t layer, const struct dfw_addr *key,
+		       uint32_t class, const struct set_list *sets, struct address_changes *changes)
 {
 	const struct prefix prefix = prefix_of(key, DFW_ADDR_BITS);
 	const struct address_node *around;
-	struct address_node *node = node_make(space->layers.items[0], &prefix, &around);
+	struct address_node *node = node_make(layer_make(space, layer), &prefix, &around);
 	const struct address_class *both;
 
 	/* Forget the old sets: the key may have stood for other run-time groups before. */
 	node->nr_own = 0;
-	for (size_t i = 0; i < nr; i++)
-		node_count(node, sets[i], true);
+	list_for_each (set, sets)
+		node_count(node, *set, true);
 	both = class_within(space, space->classes.items[class], node);
 	if (!both)
 		return -ENOSPC;
-	return node_list(space, DFW_SPACE_ALL, node, both, changes);
+	return node_list(space, layer, node, both, changes);
 }
 
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes)
@@ -746,11 +746,11 @@ uint32_t address_space_class(const struct address_space *space, uint64_t layer,
 	return found->class->id;
 }
 
-bool address_space_exact(const struct address_space *space, const struct dfw_addr *address,
-			 uint32_t *class)
+bool address_space_exact(const struct address_space *space, uint64_t layer,
+			 const struct dfw_addr *address, uint32_t *class)
 {
 	const struct prefix prefix = prefix_of(address, DFW_ADDR_BITS);
-	const struct address_node *node = node_find(space->layers.items[0], &prefix);
+	const struct address_node *node = node_find(layer_find(space, layer), &prefix);
 
 	if (!node || !node->listed)
 		return false;

@@ -126,11 +126,12 @@ int address_space_change(struct address_space *space, uint64_t layer,
 			 const struct dfw_addr *address, uint32_t bits,
 			 const struct set_changes *sets, struct address_changes *changes);
 
-/* Adds the table entry for addresses that have the policy's `class` and are in these `nr` further
+/* Adds the table entry for addresses that have the policy's `class` and are in these further
  * sets at run time. Its key is a pair of classes, see <dfw/ruleset.h>. Call it after
  * address_space_classify(). `changes` may be NULL. */
-int address_space_pair(struct address_space *space, const struct dfw_addr *key, uint32_t class,
-		       const uint32_t *sets, size_t nr, struct address_changes *changes);
+int address_space_pair(struct address_space *space, uint64_t layer, const struct dfw_addr *key,
+		       uint32_t class, const struct set_list *sets,
+		       struct address_changes *changes);
 
 /* Removes the elements of up to `max` addresses that are in no set. */
 int address_space_purge(struct address_space *space, size_t max, struct address_changes *changes);
@@ -143,9 +144,9 @@ uint32_t address_space_class(const struct address_space *space, uint64_t layer,
  * until the next call on this space. */
 struct set_list address_space_sets(const struct address_space *space, uint32_t class);
 
-/* Whether the address has an element of its own in DFW_SPACE_ALL. */
-bool address_space_exact(const struct address_space *space, const struct dfw_addr *address,
-			 uint32_t *class);
+/* Whether the address has an element of its own in the layer. */
+bool address_space_exact(const struct address_space *space, uint64_t layer,
+			 const struct dfw_addr *address, uint32_t *class);
 
 typedef int address_space_visit(void *data, const struct dfw_addr *address, uint32_t bits,
 				uint32_t class);

@@ -206,8 +206,8 @@ static int remote_change(struct table_change *change)
 	static const struct vports_change no_vports;
 	const struct vports_change *vports = change->vports ? change->vports : &no_vports;
 	struct remote_compiler *remote = change->compiled->remote;
-	const size_t nr_items =
-		vports->nr_before + vports->nr_after + change->nr_members + remote->list->next.nr;
+	const size_t nr_items = vports->nr_before + vports->nr_after + change->nr_members +
+				remote->list->next.nr + remote->list->successor.nr;
 	struct change_job job = {
 		.change = *change,
 		.before = {.vports = vports->before, .nr_vports = vports->nr_before},

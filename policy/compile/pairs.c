@@ -5,6 +5,7 @@
  * Each of the two gives an address a class, a number that stands for its memberships. Every pair of
  * classes that occurs gets a table entry, whose class has the memberships of both (see
  * <dfw/ruleset.h>). The work grows with the number of pairs, not with the length of the list.
+ * Groups that apply in only one address space give the pair a further entry, within that space.
  * "Planned" addresses are those of a change to the list that is not yet committed. */
 #include <errno.h>
 #include <stdio.h>
@@ -20,12 +21,13 @@
 /* So many planned ranges are always looked up one by one, which makes fewer needless pairs. */
 #define FEW_LOOKUPS 64
 
-/* Returns the group that "GROUP" or "GROUP@FEED" names, or NULL. */
-static const struct group *listed_group(const struct compiler *compiler, const char *name)
+/* Returns the group that "GROUP", "GROUP@FEED" or "GROUP%NETWORK" names, or NULL. */
+static const struct group *group_of_listed(const struct compiler *compiler, const char *name)
 {
+	const size_t length = strcspn(name, (const char[]){MEMBERS_FEED, MEMBERS_ZONE, '\0'});
 	char group[MODEL_MAX_NAME + 1];
 
-	snprintf(group, sizeof(group), "%.*s", (int)(strchrnul(name, MEMBERS_FEED) - name), name);
+	snprintf(group, sizeof(group), "%.*s", (int)length, name);
 	return policy_group(compiler->policy, group);
 }
 
@@ -33,7 +35,8 @@ struct pairing {
 	struct compiler *compiler;
 	struct address_changes *changes; /* receives the new entries; NULL during a full compile */
 	bool only_planned;		 /* the current addresses have their pairs already */
-	struct hash_table done;		 /* the pairs that this run has made */
+	uint64_t layer;		/* the address space whose table entries are being paired */
+	struct hash_table done; /* the pairs that this run has made */
 };
 
 void groups_note_list(struct compiler *compiler)
@@ -43,7 +46,7 @@ void groups_note_list(struct compiler *compiler)
 	for (size_t i = 0; i < list->nr_classes; i++)
 		for (size_t k = 0; k < list->classes[i]->nr_groups; k++) {
 			const struct group *group =
-				listed_group(compiler, list->classes[i]->groups[k]);
+				group_of_listed(compiler, list->classes[i]->groups[k].name);
 
 			if (!group)
 				continue;
@@ -58,29 +61,91 @@ bool group_is_tracked(const struct compiler *compiler, const struct group *group
 	       (!group->built_in || compiler->built_in_groups);
 }
 
-static int pair_classes(struct pairing *pairing, uint32_t class, uint32_t list_class)
+/* A table entry for a pair of classes. */
+struct pair_entry {
+	uint64_t layer;
+	uint32_t class;
+	uint32_t list_class;
+};
+
+/* Whether the members of the group apply to the table entries of this layer. */
+static bool applies_in_layer(const struct compiler *compiler, const struct listed_group *group,
+			     uint64_t layer)
+{
+	uint64_t own;
+
+	return layer_of_space(compiler->out, group->space, &own) &&
+	       (own == DFW_SPACE_ALL || own == layer);
+}
+
+static int add_pair(struct pairing *pairing, struct pair_entry entry,
+		    const struct list_class *listed)
 {
 	struct compiler *compiler = pairing->compiler;
-	const struct list_class *listed = address_list_class(compiler->list, list_class);
 	struct set_list sets = {};
 	struct dfw_addr address;
 	uint32_t number;
 
-	dfw_pair_address(class, list_class, &address);
-	if (!listed || !hash_table_number(&compiler->scratch, &pairing->done, &address,
-					  sizeof(address), &number))
+	if (!hash_table_number(&compiler->scratch, &pairing->done, &entry, sizeof(entry), &number))
 		return 0;
 	for (size_t i = 0; i < listed->nr_groups; i++) {
-		const struct group *group = listed_group(compiler, listed->groups[i]);
+		const struct group *group;
 
+		if (!applies_in_layer(compiler, &listed->groups[i], entry.layer))
+			continue;
+		group = group_of_listed(compiler, listed->groups[i].name);
 		if (group && !group_is_tracked(compiler, group))
 			return -ENOTSUP;
 		for (size_t k = 0; group && k < compiler->groups[group->index].sets.nr; k++)
 			*list_push(&compiler->scratch, &sets) =
 				compiler->groups[group->index].sets.items[k];
 	}
-	return address_space_pair(&compiler->addresses, &address, class, sets.items, sets.nr,
+	dfw_pair_address(entry.class, entry.list_class, &address);
+	return address_space_pair(&compiler->addresses, entry.layer, &address, entry.class, &sets,
 				  pairing->changes);
+}
+
+/* Rewrites the entries that single address spaces have for the pair, since its list class may have
+ * stood for other groups before. */
+static int renew_pair(struct pairing *pairing, struct pair_entry entry,
+		      const struct list_class *listed)
+{
+	const struct address_space *space = &pairing->compiler->addresses;
+	struct dfw_addr address;
+	int r = 0;
+
+	dfw_pair_address(entry.class, entry.list_class, &address);
+	for (size_t i = 1; i < space->layers.nr && r == 0; i++) {
+		entry.layer = space->layers.items[i]->id;
+		if (address_space_exact(space, entry.layer, &address, &(uint32_t){0}))
+			r = add_pair(pairing, entry, listed);
+	}
+	return r;
+}
+
+/* Makes the pair's entry for all address spaces, and those for single spaces. A class of one space
+ * occurs only there, and one of DFW_SPACE_ALL in any. */
+static int pair_classes(struct pairing *pairing, uint32_t class, uint32_t list_class)
+{
+	const struct compiler *compiler = pairing->compiler;
+	const struct list_class *listed = address_list_class(compiler->list, list_class);
+	const struct pair_entry everywhere = {DFW_SPACE_ALL, class, list_class};
+	const bool is_new = !hash_table_find(&pairing->done, &everywhere, sizeof(everywhere));
+	int r;
+
+	if (!listed)
+		return 0;
+	r = add_pair(pairing, everywhere, listed);
+	if (r == 0 && is_new && pairing->changes)
+		r = renew_pair(pairing, everywhere, listed);
+	for (size_t i = 0; compiler->out->spaces && i < listed->nr_groups && r == 0; i++) {
+		const uint64_t space = listed->groups[i].space;
+
+		if (pairing->layer == DFW_SPACE_ALL || pairing->layer == space)
+			r = add_pair(pairing, (struct pair_entry){space, class, list_class},
+				     listed);
+	}
+	return r;
 }
 
 size_t pair_scan_limit(const struct address_list *list)
@@ -127,6 +192,8 @@ static int pair_element(void *data, const struct dfw_addr *address, uint32_t bit
 
 	if (!scan.pairing->only_planned)
 		r = list_tree_each(&list->now, span.first, span.last, pair_range, &scan);
+	if (r == 0 && list->successor.nr)
+		r = list_tree_each(&list->successor, span.first, span.last, pair_range, &scan);
 	for (; at < next->nr && next->items[at].first <= span.last && r == 0; at++)
 		r = pair_range(&scan, &next->items[at]);
 	return MIN(r, 0);
@@ -137,12 +204,17 @@ static int pair_within(struct pairing *pairing, uint64_t layer, const struct dfw
 		       uint32_t bits)
 {
 	uint32_t class;
-	/* Pairs have a tree of their own, so they do not disturb this walk. */
-	const int r = address_space_within(&pairing->compiler->addresses, layer, address, bits,
-					   pair_element, pairing, &class);
+	int r;
 
+	pairing->layer = layer;
+	/* Pairs have a tree of their own, so they do not disturb this walk. */
+	r = address_space_within(&pairing->compiler->addresses, layer, address, bits, pair_element,
+				 pairing, &class);
 	if (r != 0)
 		return r;
+	/* In a single address space, class 0 makes the datapath use that of DFW_SPACE_ALL. */
+	if (class == 0 && layer != DFW_SPACE_ALL)
+		return 0;
 	return pair_element(pairing, address, bits, class);
 }
 
@@ -199,7 +271,8 @@ int pair_planned(struct compiler *compiler, struct address_changes *changes)
 
 	/* Choose the cheaper join: look up each table entry among the planned ranges, or each of
 	 * those in each address space. */
-	if (next->nr * space->layers.nr > space->nr_exact + space->nr_prefixes + FEW_LOOKUPS)
+	if (compiler->list->successor.nr ||
+	    next->nr * space->layers.nr > space->nr_exact + space->nr_prefixes + FEW_LOOKUPS)
 		return pair_between(&pairing, 0, LIST_LAST_ADDRESS);
 	for (size_t i = 0; i < next->nr && r == 0; i++)
 		r = pair_between(&pairing, next->items[i].first, next->items[i].last);

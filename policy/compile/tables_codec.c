@@ -73,19 +73,23 @@ void codec_address_list(struct codec *codec, struct address_list *list, struct l
 {
 	codec_plain_array(codec, now->items, now->nr);
 	codec_plain_array(codec, list->next.items, list->next.nr);
+	codec_plain_array(codec, list->successor.items, list->successor.nr);
 	codec_array(codec, list->classes, list->nr_classes);
 	for (size_t i = 0; i < list->nr_classes; i++) {
 		struct list_class *class = list->classes[i];
 		const size_t nr = codec_count(codec, class ? class->nr_groups : 0);
 
 		if (!class) {
-			class = codec_alloc(codec, 1, sizeof(*class) + nr * sizeof(const char *));
+			class = codec_alloc(codec, 1,
+					    sizeof(*class) + nr * sizeof(class->groups[0]));
 			class->nr_groups = nr;
 			list->classes[i] = class;
 		}
 		codec_plain(codec, class->id);
-		for (size_t k = 0; k < nr; k++)
-			codec_string(codec, &class->groups[k]);
+		for (size_t k = 0; k < nr; k++) {
+			codec_string(codec, &class->groups[k].name);
+			codec_plain(codec, class->groups[k].space);
+		}
 	}
 }
 

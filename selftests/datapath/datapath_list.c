@@ -6,7 +6,6 @@
 #include "bpf/list.h"
 #include "common/base/addr.h"
 #include "common/base/util.h"
-#include "libdfw/model/policy/group_members.h"
 #include "policy/address_list.h"
 #include "selftests/support/classifier/random.h"
 #include "selftests/unit/check.h"
@@ -15,6 +14,7 @@
 
 static const char *const names[GROUPS] = {"a", "b", "c"};
 static struct prefix_list members[GROUPS];
+static struct packed_list packed[GROUPS]; /* the same */
 static struct address_list list;
 
 /* Returns the bits of the groups that have the address, by their members. */
@@ -46,7 +46,7 @@ static unsigned int groups_by_tree(uint32_t root, const struct dfw_addr *address
 	if (!node->is_leaf || (at && !class))
 		return ~0U;
 	for (size_t i = 0; class && i < class->nr_groups; i++)
-		groups |= 1U << (class->groups[i][0] - 'a');
+		groups |= 1U << (class->groups[i].name[0] - 'a');
 	return groups;
 }
 
@@ -77,6 +77,12 @@ static struct group_prefix random_prefix(uint32_t free_bits)
 	return prefix;
 }
 
+static void change_members(int group, const struct prefix_list *some, bool in)
+{
+	prefix_list_change(&members[group], some, in);
+	packed_list_change(&packed[group], some, in);
+}
+
 /* Adds so many random prefixes to a group, and removes one in `share` of its members. */
 static void change_group(int group, uint32_t nr, uint32_t free_bits, uint32_t share)
 {
@@ -89,9 +95,9 @@ static void change_group(int group, uint32_t nr, uint32_t free_bits, uint32_t sh
 		if (share && (one_in(share) || (member->bits < 100 && one_in(2))))
 			*list_push(NULL, &change.removed) = *member;
 	prefix_list_remove(&change.removed, &change.added);
-	group_members_list_change(&members[group], &change.added, true);
-	group_members_list_change(&members[group], &change.removed, false);
-	address_list_plan(&list, &change, &members[group]);
+	change_members(group, &change.added, true);
+	change_members(group, &change.removed, false);
+	address_list_plan(&list, &change, &packed[group]);
 	address_list_commit(&list);
 	prefix_list_free(&change.added);
 	prefix_list_free(&change.removed);
@@ -143,9 +149,10 @@ static void add_spaced(uint32_t nr, int step, bool singly)
 			.bits = DFW_ADDR_BITS};
 		if (!singly && i + 1 < nr)
 			continue;
-		address_list_plan(&list, &(struct member_changes){names[0], .added = all}, &all);
+		change_members(0, &all, true);
+		address_list_plan(&list, &(struct member_changes){names[0], .added = all},
+				  &packed[0]);
 		address_list_commit(&list);
-		group_members_list_change(&members[0], &all, true);
 		all.nr = 0;
 	}
 }
@@ -199,8 +206,10 @@ int main(void)
 		change_group(0, 1, 0, 0);
 		CHECK(list.now.nr - before <= 6 && agrees_with_loop(100));
 	}
-	for (int group = 0; group < GROUPS; group++)
+	for (int group = 0; group < GROUPS; group++) {
 		prefix_list_free(&members[group]);
+		packed_list_free(&packed[group]);
+	}
 	address_list_free(&list);
 	return check_done();
 }

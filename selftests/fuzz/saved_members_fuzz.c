@@ -16,12 +16,15 @@ static void check_same(const struct group_members *one, const struct group_membe
 	size_t nr = 0;
 
 	for (size_t i = 0; i < one->nr_groups; i++) {
-		const struct prefix_list *list = &one->groups[i].list;
+		_cleanup_prefixes_ struct prefix_list all =
+			packed_list_unpack(&one->groups[i].list);
+		struct packed_cursor cursor = {
+			.list = group_members_of(other, one->groups[i].name)};
+		const struct prefix_list *list = &all;
 
 		for (size_t k = 0; k < list->nr; k++, nr++) {
 			const struct group_prefix *item = &list->items[k];
-			const struct group_prefix *twin =
-				group_members_lookup(other, one->groups[i].name, item);
+			const struct group_prefix *twin = packed_find(&cursor, item);
 
 			if (item->bits > DFW_ADDR_BITS ||
 			    prefix_list_seek(list, &(size_t){0}, item) != item || !twin ||

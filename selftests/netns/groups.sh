@@ -82,16 +82,19 @@ nested() {
 }
 it "nested prefixes each count separately" nested
 both_ends() {
-    local before
-    before=$(rebuilds)
-    # The address list changes by one store. The members of one address space are in the tables.
-    quietly group add nets 10.77.0.0/24 && quietly group del nets 10.77.0.0/24 &&
-        group add nets --network default 10.77.0.0/24 &&
-        group del nets --network default 10.77.0.0/24 && talks guest2 || return 1
-    (($(rebuilds) > before)) || because "it got no new tables"
+    group add nets "$@" 10.77.0.0/24 && group del nets "$@" 10.77.0.0/24 && talks guest2
 }
-it "a change that packets could half see gets new tables: a nested prefix, at both ends" \
-    both_ends
+it "a nested prefix at both ends of a rule needs no new tables" quietly both_ends
+it "...nor does one that is limited to a network" quietly both_ends --network default
+readable() {
+    local id
+    id=$(bpftool -j map lookup pinned "$PINS/addr_list" key 0 0 0 0 |
+        jq -r '"0x" + (.value | reverse | map(.[2:]) | add)') || return 1
+    # 10.77.0.201 as a number
+    bpftool -j map dump id $((id)) |
+        jq -e 'any(.formatted.value | .is_leaf == 1 and any(.words[]; . == 172818633))' >/dev/null
+}
+it "bpftool shows a member in the address list, with the names of the fields" readable
 six() {
     ip -n "$WIRE" addr add fd77::201/64 dev w0 nodad
     no_ping "$WIRE" "${VM_IP6[1]}" -I fd77::201 || return 1
@@ -191,18 +194,20 @@ many() {
 it "10,001 addresses of a file, without a rule set being made" many
 many_prefixes() {
     for i in $(seq 0 4999); do printf 'fd66:%x::/32\n' "$i"; done >"$TMP/prefixes"
-    quietly group add guests --file "$TMP/prefixes" &&
-        quietly group del guests --file "$TMP/prefixes"
+    group add guests "$@" --file "$TMP/prefixes" && group del guests "$@" --file "$TMP/prefixes"
 }
-it "...and 5,000 prefixes" many_prefixes
-# The members of one address space are compiled into the tables.
+it "...and 5,000 prefixes" quietly many_prefixes
+it "...also in one network" quietly many_prefixes --network default
+# The added prefix covers those of 200 rules, and each of them then needs a new class.
 too_many() {
-    local before
+    local before rules
+    rules=$(for i in $(seq 200); do echo "r$i: allow in from 10.68.$i.0/24 service tcp $i"; done)
+    policy "tier many { $rules }" || return 1
     before=$(status changes_no_space)
-    group add guests --network default --file "$TMP/prefixes" && pings_from 10.77.0.204 || return 1
+    group add guests 10.68.0.0/16 --file "$TMP/prefixes" && pings_from 10.77.0.204 || return 1
     (($(status changes_no_space) == before + 1)) ||
         because "changes_no_space is $(status changes_no_space), not $((before + 1))" || return 1
-    quietly group del guests --network default --file "$TMP/prefixes"
+    quietly group del guests 10.68.0.0/16 --file "$TMP/prefixes"
 }
 it "a change that does not fit the tables gets new ones, and is counted" too_many
 more() {

@@ -60,17 +60,18 @@ static bool same(const struct group_members *members, bool list[GROUPS][MAX_MEMB
 	size_t total = 0;
 
 	for (uint32_t group = 0; group < GROUPS; group++) {
+		_cleanup_prefixes_ struct prefix_list all =
+			packed_list_unpack(group_members_of(members, names[group]));
 		size_t nr = 0;
 
 		for (uint32_t i = 0; i < MAX_MEMBERS; i++) {
 			const struct group_prefix at = nth_prefix(i);
 
 			nr += list[group][i];
-			if (!group_members_lookup(members, names[group], &at) == list[group][i])
+			if (group_members_have(members, names[group], &at) != list[group][i])
 				return false;
 		}
-		if (group_members_of(members, names[group])->nr != nr ||
-		    !survives_json(group_members_of(members, names[group])))
+		if (all.nr != nr || !survives_json(&all))
 			return false;
 		total += nr;
 	}
@@ -92,6 +93,7 @@ static void test_random(void)
 	TEST("the members in memory and those in the database agree with a plain list")
 	{
 		const int rounds = check_quickly() ? 100 : 400;
+		_cleanup_prefixes_ struct prefix_list all = {};
 
 		for (int round = 0; round < rounds; round++) {
 			_cleanup_prefixes_ struct prefix_list some = {};
@@ -114,9 +116,61 @@ static void test_random(void)
 		CHECK(change_one("stale", nth_prefix(1), true) == 0 && !is_saved(list));
 		CHECK(saved_members_replace(db, &members) == 0 && is_saved(list));
 		memset(list[1], 0, sizeof(list[1]));
-		CHECK(saved_members_change(db, DB_NO_SYNC, names[1],
-					   group_members_of(&members, names[1]), false) == 0);
+		all = packed_list_unpack(group_members_of(&members, names[1]));
+		CHECK(saved_members_change(db, DB_NO_SYNC, names[1], &all, false) == 0);
 		CHECK(is_saved(list));
+	}
+}
+
+static bool same_item(const struct group_prefix *a, const struct group_prefix *b)
+{
+	if (!a || !b)
+		return a == b;
+	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+/* Whether a cursor finds what a search of the plain list finds, for each of the sorted probes. */
+static bool seeks_alike(const struct packed_list *packed, const struct prefix_list *plain,
+			const struct prefix_list *probes)
+{
+	struct packed_cursor cursor = {.list = packed};
+	size_t at = 0;
+
+	list_for_each (probe, probes) {
+		const struct group_prefix *equal = prefix_list_seek(plain, &at, probe);
+
+		if (!same_item(packed_find(&cursor, probe), equal) ||
+		    !same_item(packed_current(&cursor), at < plain->nr ? &plain->items[at] : NULL))
+			return false;
+	}
+	return true;
+}
+
+static void test_packed(void)
+{
+	TEST("a packed list has the items and the times of a plain one, after each random change")
+	{
+		_cleanup_(packed_list_free) struct packed_list packed = {};
+		_cleanup_prefixes_ struct prefix_list plain = {};
+
+		for (int round = 0; round < 200 && check_state.ok; round++) {
+			_cleanup_prefixes_ struct prefix_list some = {};
+			const uint32_t nr = AMONG(1, 1, 30, 600, 9000),
+				       until = AMONG(0, 0, below(~0U));
+			const bool in = one_in(2);
+			size_t at = 0;
+
+			for (uint32_t i = 0; i < nr; i++) {
+				*list_push(NULL, &some) = nth_prefix(below(MAX_MEMBERS));
+				some.items[i].until = until;
+			}
+			CHECK(prefix_list_sort(&some) == 0 && seeks_alike(&packed, &plain, &some));
+			prefix_list_change(&plain, &some, in);
+			packed_list_change(&packed, &some, in);
+			packed_for_each (item, &packed)
+				CHECK(at < plain.nr && same_item(item, &plain.items[at++]));
+			CHECK(at == plain.nr && packed.nr == plain.nr);
+		}
 	}
 }
 
@@ -134,12 +188,14 @@ static void test_database(void)
 	{
 		const struct group_prefix timed = {.bits = 128, .until = 2000000000};
 		_cleanup_(group_members_close) struct group_members members = {};
+		struct packed_cursor cursor = {};
 		const struct group_prefix *found;
 
 		CHECK(change_one("web", timed, true) == 0 && saved_members_read(db, &members) == 0);
-		found = group_members_lookup(&members, "web", &(struct group_prefix){.bits = 128});
+		cursor.list = group_members_of(&members, "web");
+		found = packed_find(&cursor, &(struct group_prefix){.bits = 128});
 		CHECK(found && found->until == timed.until && members.next_end == timed.until);
-		CHECK(!group_members_lookup(&members, "db", &timed));
+		CHECK(!group_members_have(&members, "db", &timed));
 	}
 	TEST("one change to a long list rewrites one page of it")
 	{
@@ -254,6 +310,7 @@ int main(void)
 	if (!mkdtemp(directory) || state_db_open(directory, &db) < 0)
 		return EXIT_FAILURE;
 	test_random();
+	test_packed();
 	test_database();
 	test_numbers();
 	db_close(&db);

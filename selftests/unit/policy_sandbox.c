@@ -276,7 +276,7 @@ static void plan_listed(unsigned int nr)
 	}
 	prefix_list_sort(&addresses);
 	address_list_plan(&listed, &(struct member_changes){groups[below(3)], .added = addresses},
-			  &addresses);
+			  &(struct packed_list){});
 }
 
 static int write_entry(void *out, const struct dfw_addr *address, uint32_t bits, uint32_t class)

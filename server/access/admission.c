@@ -152,7 +152,7 @@ int admit_members(const struct scope *scope, const struct group_add_arguments *a
 	if (r < 0)
 		return r;
 	if (arguments->replace)
-		group_members_group(&members, change->name)->list.nr = 0;
+		packed_list_free(&group_members_group(&members, change->name)->list);
 	group_members_change(&members, change->name, &given, true);
 	return admit_change(scope, (struct quota_state){.members = &members}, NULL);
 }

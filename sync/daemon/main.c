@@ -2,6 +2,7 @@
 /* dfwsyncd: joins the firewalls of many hosts into one. */
 #include <errno.h>
 #include <getopt.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
@@ -108,6 +109,7 @@ int main(int argc, char **argv)
 	log_init("dfwsyncd");
 	clock_init();
 	log_limit();
+	mallopt(M_ARENA_MAX, 1); /* malloc_trim() cannot shrink the arenas of other threads */
 	umask(0077);
 	if (parse_syncd_arguments(argc, argv, &arguments) < 0)
 		return EXIT_USAGE;

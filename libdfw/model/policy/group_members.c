@@ -27,19 +27,19 @@ struct member_group *group_members_group(struct group_members *members, const ch
 	return &moved[members->nr_groups++];
 }
 
-const struct prefix_list *group_members_of(const struct group_members *members, const char *group)
+const struct packed_list *group_members_of(const struct group_members *members, const char *group)
 {
-	static const struct prefix_list none;
+	static const struct packed_list none;
 	const struct member_group *found = find_member_group(members, group);
 
 	return found ? &found->list : &none;
 }
 
-const struct group_prefix *group_members_lookup(const struct group_members *members,
-						const char *group,
-						const struct group_prefix *prefix)
+bool group_members_have(const struct group_members *members, const char *group,
+			const struct group_prefix *prefix)
 {
-	return prefix_list_seek(group_members_of(members, group), &(size_t){0}, prefix);
+	return packed_find(&(struct packed_cursor){.list = group_members_of(members, group)},
+			   prefix);
 }
 
 /* Lowers `next_end` to a member's expiry, if that is earlier. */
@@ -59,7 +59,7 @@ int group_members_ended(struct group_members *members, uint32_t now, const char 
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		const struct member_group *group = &members->groups[i];
 
-		list_for_each (member, &group->list) {
+		packed_for_each (member, &group->list) {
 			if (!member->until || member->until > now ||
 			    (*name && *name != group->name)) {
 				note_end(members, member->until);
@@ -75,35 +75,14 @@ int group_members_ended(struct group_members *members, uint32_t now, const char 
 	return 0;
 }
 
-void group_members_recount(struct group_members *members)
-{
-	members->nr = 0;
-	for (size_t i = 0; i < members->nr_groups; i++) {
-		members->nr += members->groups[i].list.nr;
-		list_for_each (member, &members->groups[i].list)
-			note_end(members, member->until);
-	}
-}
-
 void group_members_close(struct group_members *members)
 {
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		free(members->groups[i].name);
-		prefix_list_free(&members->groups[i].list);
+		packed_list_free(&members->groups[i].list);
 	}
 	free(members->groups);
 	*members = (struct group_members){};
-}
-
-void group_members_list_change(struct prefix_list *members, const struct prefix_list *list, bool in)
-{
-	if (!in) {
-		prefix_list_remove(members, list);
-		return;
-	}
-	if (prefix_list_reserve(members, list->nr) < 0)
-		out_of_memory();
-	prefix_list_put(members, list);
 }
 
 void group_members_change(struct group_members *members, const char *group,
@@ -112,10 +91,23 @@ void group_members_change(struct group_members *members, const char *group,
 	struct member_group *found = group_members_group(members, group);
 
 	members->nr -= found->list.nr;
-	group_members_list_change(&found->list, list, in);
+	packed_list_change(&found->list, list, in);
 	members->nr += found->list.nr;
 	for (size_t i = 0; in && i < list->nr; i++)
 		note_end(members, list->items[i].until);
+}
+
+void group_members_swap(struct group_members *members, const char *group, struct packed_list *list,
+			const struct prefix_list *added)
+{
+	struct member_group *found = group_members_group(members, group);
+	const struct packed_list old = found->list;
+
+	found->list = *list;
+	*list = old;
+	members->nr += found->list.nr - old.nr;
+	list_for_each (member, added)
+		note_end(members, member->until);
 }
 
 /* Returns time + seconds, clamped to a valid expiry time: 0 would mean never. */
@@ -133,11 +125,14 @@ static uint32_t shifted_time(uint32_t time, int64_t seconds)
 void group_members_shift(struct group_members *members, int64_t seconds)
 {
 	for (size_t i = 0; members->next_end && i < members->nr_groups; i++) {
-		const struct prefix_list *list = &members->groups[i].list;
+		_cleanup_prefixes_ struct prefix_list timed = {};
 
-		for (size_t k = 0; k < list->nr; k++)
-			if (list->items[k].until)
-				list->items[k].until = shifted_time(list->items[k].until, seconds);
+		packed_for_each (member, &members->groups[i].list)
+			if (member->until)
+				*list_push(NULL, &timed) = *member;
+		list_for_each (member, &timed)
+			member->until = shifted_time(member->until, seconds);
+		packed_list_change(&members->groups[i].list, &timed, true);
 	}
 	if (!members->next_end)
 		return;

@@ -9,12 +9,12 @@
 #include <stdint.h>
 
 #include "policy/quota.h"
-#include "common/base/prefix_list.h"
+#include "common/base/packed_list.h"
 
 struct group_members {
 	struct member_group {
 		char *name; /* valid until group_members_close() */
-		struct prefix_list list;
+		struct packed_list list;
 	} *groups;
 	size_t nr_groups;
 	size_t nr;
@@ -27,11 +27,10 @@ void group_members_close(struct group_members *members);
 /* Returns the group, which is added if it is missing. Valid until the next call. */
 struct member_group *group_members_group(struct group_members *members, const char *name);
 /* Returns the group's members, with their expiry times; none for an unknown group. */
-const struct prefix_list *group_members_of(const struct group_members *members, const char *group);
-/* The member of that address and length; NULL: there is none. Valid until the next change. */
-const struct group_prefix *group_members_lookup(const struct group_members *members,
-						const char *group,
-						const struct group_prefix *prefix);
+const struct packed_list *group_members_of(const struct group_members *members, const char *group);
+/* Whether the group has a member of that address and length. */
+bool group_members_have(const struct group_members *members, const char *group,
+			const struct group_prefix *prefix);
 
 /* Fills the empty list `ended` with the members of one group, *name, that have expired by `now`,
  * for the caller to remove. Returns 0 or -ENOMEM. */
@@ -41,11 +40,10 @@ int group_members_ended(struct group_members *members, uint32_t now, const char 
 /* Adds (`in`) or removes the members of a sorted list. An existing member gets the new `until`. */
 void group_members_change(struct group_members *members, const char *group,
 			  const struct prefix_list *list, bool in);
-/* Likewise, for a bare list of members. */
-void group_members_list_change(struct prefix_list *members, const struct prefix_list *list,
-			       bool in);
-/* Computes `nr` and `next_end`, after the caller has filled the groups' lists. */
-void group_members_recount(struct group_members *members);
+/* Exchanges the group's members with those of `list`. `added` has the members that are new or have
+ * a new expiry. */
+void group_members_swap(struct group_members *members, const char *group, struct packed_list *list,
+			const struct prefix_list *added);
 
 /* Adds `seconds` to each member's expiry time, after a jump of the clock. */
 void group_members_shift(struct group_members *members, int64_t seconds);

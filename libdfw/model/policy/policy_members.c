@@ -50,26 +50,15 @@ const struct group *policy_members_target(const struct policy *policy, const cha
 	return target;
 }
 
-/* Returns the group's members. Those of the address list are included only with `all`. */
-static struct prefix_list wanted_members(const struct group_members *members, size_t group,
-					 bool all)
-{
-	if (all || strchr(members->groups[group].name, MEMBERS_ZONE))
-		return members->groups[group].list;
-	return (struct prefix_list){};
-}
-
-/* Lists the run-time members. Those of the address list are included only with `all`. */
-static struct policy_member *list_members(const struct group_members *members,
-					  const json_t *management, const struct policy *policy,
-					  bool all, size_t *nr)
+struct policy_member *policy_members(const struct group_members *members, const json_t *management,
+				     const struct policy *policy, size_t *nr)
 {
 	size_t most = json_array_size(management), i;
 	struct policy_member *list;
 	const json_t *entry;
 
 	for (i = 0; i < members->nr_groups; i++)
-		most += wanted_members(members, i, all).nr;
+		most += members->groups[i].list.nr;
 	*nr = 0;
 	list = calloc(most + 1, sizeof(*list));
 	if (!list)
@@ -85,26 +74,20 @@ static struct policy_member *list_members(const struct group_members *members,
 		uint64_t space = DFW_SPACE_ALL;
 		const struct group *group =
 			policy_members_target(policy, members->groups[i].name, &space);
-		const struct prefix_list part = wanted_members(members, i, all);
 
-		for (size_t k = 0; group && k < part.nr; k++)
-			list[(*nr)++] = (struct policy_member){group, part.items[k].address,
-							       part.items[k].bits, space};
+		if (!group)
+			continue;
+		packed_for_each (member, &members->groups[i].list)
+			list[(*nr)++] =
+				(struct policy_member){group, member->address, member->bits, space};
 	}
 	return list;
 }
 
-struct policy_member *policy_members(const struct group_members *members, const json_t *management,
-				     const struct policy *policy, size_t *nr)
-{
-	return list_members(members, management, policy, true, nr);
-}
-
-struct policy_member *policy_compiled_members(const struct group_members *members,
-					      const json_t *management, const struct policy *policy,
+struct policy_member *policy_compiled_members(const json_t *management, const struct policy *policy,
 					      size_t *nr)
 {
-	return list_members(members, management, policy, false, nr);
+	return policy_members(&(struct group_members){}, management, policy, nr);
 }
 
 bool policy_members_are_followed(const struct policy *policy, const char *name)

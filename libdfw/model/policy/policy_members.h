@@ -8,12 +8,7 @@
 #include "policy/address_list.h"
 #include "policy/policy.h"
 
-/* Combines a policy with the addresses that were added to its groups at run time.
- *
- * Members that are limited to one address space are stored under the name GROUP%NETWORK, as in RFC
- * 4007 11. They are always compiled into the policy's tables. All others go into the
- * address list, a kernel map that changes without a compilation. */
-#define MEMBERS_ZONE '%'
+/* Combines a policy with the addresses that were added to its groups at run time. */
 
 /* Returns the group that "GROUP", "GROUP@FEED" or "GROUP%NETWORK" names, or NULL. Sets *space to
  * the network's address space, or else to DFW_SPACE_ALL. `policy` and `space` may be NULL. */
@@ -32,9 +27,9 @@ bool policy_members_are_blocks(const char *name);
  * *nr members, malloc'd; NULL without memory. */
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr);
-/* Likewise, without the members that belong into the address list: see policy/address_list.h. */
-struct policy_member *policy_compiled_members(const struct group_members *members,
-					      const json_t *management, const struct policy *policy,
+/* Lists only the management addresses. They are compiled, and all other members are in the address
+ * list: see policy/address_list.h. */
+struct policy_member *policy_compiled_members(const json_t *management, const struct policy *policy,
 					      size_t *nr);
 
 /* Whether a follower has defined the group, so that its members are local to this host. */

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The seed and the trace. This file also hides the real machine, see <world.h>. */
+#include <errno.h>
 #include <gnutls/gnutls.h>
 #include <gnutls/crypto.h>
 #include <inttypes.h>
@@ -187,6 +188,13 @@ REPLACE(pthread_create, int, pthread_t *thread, void *options UNUSED, void *(*ru
 REPLACE(pthread_join, int, pthread_t thread UNUSED, void **result UNUSED)
 {
 	return 0;
+}
+
+pid_t world_slow_helpers;
+
+REPLACE(pthread_tryjoin_np, int, pthread_t thread UNUSED, void **result UNUSED)
+{
+	return self->pid == world_slow_helpers ? EBUSY : 0;
 }
 
 /* ---- The real machine ------------------------------------------------------------------------ */

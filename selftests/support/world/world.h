@@ -73,6 +73,8 @@ extern int64_t world_ns;
 /* While a test sets this, idle daemons oversleep their timers: dfwsyncd by up to 0.2 s, and dfwd by
  * up to 1 s. Messages and commands still wake them at once. A second then costs far fewer turns. */
 extern bool world_is_sleepy;
+/* While a test sets this, the helper threads of that process seem to be still running. */
+extern pid_t world_slow_helpers;
 
 _Noreturn void world_fail(const char *reason);
 /* Returns `pointer`, or fails if it is NULL. */

@@ -93,7 +93,7 @@ static int check_progress(struct syncd *d, struct change_waiter *waiter)
 	if (awaited->group) {
 		group_changes_correct_skew(d, awaited, waiter->clock_ahead);
 		waiter->clock_ahead = 0;
-		r = group_changes_progress(d, awaited->group);
+		r = group_changes_progress(d, awaited);
 	}
 	if (r == 0 && awaited->tokens)
 		r = tokens_progress(d);

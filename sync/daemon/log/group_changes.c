@@ -85,11 +85,12 @@ static void drop_permanent(const struct member_history *history, struct prefix_l
 
 /* Appends the change `entry` to the cluster log for all members in `list`, split over as many log
  * entries as needed. If the change has an expiry, it first takes the members that are already
- * permanent out of the list, so that they stay permanent. */
+ * permanent out of the list, so that they stay permanent. `is_long`: the list is a part of a long
+ * change. */
 static int append_list(struct syncd *d, struct members_entry entry, struct prefix_list *list,
-		       const char *who)
+		       bool is_long, const char *who)
 {
-	const bool packs = list->nr > PREFIX_LIST_SHORT && all_read_packed(d);
+	const bool packs = (is_long || list->nr > PREFIX_LIST_SHORT) && all_read_packed(d);
 	int r = 0;
 
 	if (entry.until)
@@ -109,19 +110,20 @@ static int append_list(struct syncd *d, struct members_entry entry, struct prefi
 }
 
 static int append_encoded(struct syncd *d, struct members_entry entry, const json_t *members,
-			  const char *who)
+			  bool is_long, const char *who)
 {
 	_cleanup_prefixes_ struct prefix_list list = {};
 	int r = prefix_list_read(&list, members, GROUP_MEMBERS_MAX);
 
 	if (r < 0)
 		return r;
-	return append_list(d, entry, &list, who);
+	return append_list(d, entry, &list, is_long, who);
 }
 
 int group_changes_append(struct syncd *d, const struct group_update *update, const char *who)
 {
 	const bool is_api_user = who && strchr(who, '/');
+	const bool removes_many = json_is_string(update->removed);
 
 	if (update->added.nr && is_api_user && !policy_members_are_blocks(update->group) &&
 	    !entries_user_has_space(d->log.set, who))
@@ -132,7 +134,7 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
 						    .in = true,
 						    .until = addition->until,
 						    .reason = addition->reason};
-		const int r = append_encoded(d, entry, addition->members, who);
+		const int r = append_encoded(d, entry, addition->members, removes_many, who);
 
 		if (r < 0)
 			return r;
@@ -140,20 +142,22 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
 	if (!update->removed)
 		return 0;
 	return append_encoded(d, (struct members_entry){.group = update->group}, update->removed,
-			      who);
+			      removes_many, who);
 }
 
 static int compare_with_log(struct syncd *d, struct control_call *call, struct arena *arena,
 			    const struct members_compare_arguments *arguments)
 {
-	_cleanup_prefixes_ struct prefix_list members =
-		current_members(d, arguments->change.name, time(NULL));
+	_cleanup_prefixes_ struct prefix_list members = {}, wanted = {};
+	const int r = prefix_list_read(&wanted, arguments->change.members, GROUP_MEMBERS_MAX);
 	struct members_difference result = {};
-	const int r = members_compare(&members, &arguments->change, arena, &result);
 
-	if (r == 0)
-		control_result(record_compare, call, &result);
-	return r;
+	if (r < 0)
+		return as_invalid(r);
+	members = current_members(d, arguments->change.name, time(NULL));
+	members_compare(&members, &wanted, arena, &result);
+	control_result(record_compare, call, &result);
+	return 0;
 }
 SYNCD_SERVES(record_compare, compare_with_log);
 
@@ -202,7 +206,7 @@ static void follow_group(struct syncd *d, const struct group_outcome *outcome)
 	if (outcome->presence != GROUP_ABSENT || !may_remove_groups(d))
 		return;
 	gone = current_members(d, outcome->group, time(NULL));
-	append_list(d, (struct members_entry){.group = outcome->group}, &gone, NULL);
+	append_list(d, (struct members_entry){.group = outcome->group}, &gone, false, NULL);
 }
 
 static void copy_changes(struct changed_groups *to, const char *group,
@@ -285,14 +289,19 @@ static bool has_members(struct syncd *d, const char *group)
 	return members.nr > 0;
 }
 
-int group_changes_progress(struct syncd *d, const char *group)
+int group_changes_progress(struct syncd *d, const struct awaited_change *awaited)
 {
 	const struct group_changes *changes = &d->group_changes;
+	const char *group = awaited->group, *entry = awaited->published.entry;
 	const struct group_delivery *delivery = dict_get(&changes->groups, group);
 	const struct changed_members *queued = dict_get(&d->log.set->changed, group);
+	const bool is_queued = queued && (queued->list.nr || queued->unsettled);
 
-	if ((queued && (queued->list.nr || queued->unsettled)) || dict_has(&changes->sent, group))
+	if (is_queued || dict_has(&changes->sent, group)) {
+		if (entry && dict_has(&changes->express.done, entry))
+			return 0;
 		return -EINPROGRESS;
+	}
 	/* A host that lacks the group has nothing to do once its last member is removed. */
 	if (delivery && delivery->skipped && has_members(d, group))
 		return with_code(
@@ -439,7 +448,7 @@ static void send_changes(struct syncd *d)
 	take_changes(&d->log.set->changed, true, sent, &nr);
 	take_changes(&d->log.set->changed, false, sent, &nr);
 	changes->trim |= nr > PREFIX_LIST_SHORT;
-	changes->hurried = false;
+	changes->express.has_preceded = false;
 	changes->recounting = changes->recount;
 	changes->recount = false;
 	if (changes->recounting)
@@ -454,18 +463,103 @@ static void send_changes(struct syncd *d)
 	dict_clear(sent);
 }
 
-/* While dfwd compiles a policy, it may defer our pending request until another request arrives. If
- * a newly blocked address is queued behind the pending request, sends an empty request to end that
- * delay. */
-static void hurry_for_blocks(struct syncd *d)
-{
-	static const struct state_change nothing;
-	struct group_changes *changes = &d->group_changes;
+/* ---- Blocks that overtake -------------------------------------------------------------------- */
 
-	dict_for_each_key (group, &d->log.set->changed)
-		if (!changes->hurried && policy_members_are_blocks(group))
-			changes->hurried = dfwd_call(d, link_change, &nothing, NULL, NULL) == 0;
+/* Whether an entry that dfwd has yet to get is a part of a long change. */
+static bool has_long_change(const struct syncd *d)
+{
+	dict_for_each (changed, &d->log.set->changed) {
+		const struct member_history *history = history_of(d, dict_key(changed));
+
+		if (changed->list.nr > PREFIX_LIST_SHORT)
+			return true;
+		if (!changed->unsettled || !history)
+			continue;
+		list_for_each (entry, history)
+			if ((*entry)->arrival >= changed->unsettled &&
+			    (*entry)->members.nr > PREFIX_LIST_SHORT)
+				return true;
+	}
+	return false;
 }
+
+/* Whether the entry adds a few members. A part of a long change is packed, however short it is. */
+static bool is_short_addition(const struct log_entry *entry)
+{
+	const struct members_content *members = &entry->members;
+
+	return members->in && members->converted && members->nr <= PREFIX_LIST_SHORT;
+}
+
+/* Returns the new blocks of a group that may overtake, and notes their entries. Those that the
+ * pending request names must keep their order. */
+static struct prefix_list take_express(struct syncd *d, const char *group, uint64_t unsettled)
+{
+	const struct changed_members *pending = dict_get(&d->group_changes.sent, group);
+	struct express_blocks *express = &d->group_changes.express;
+	const uint64_t first = MAX(unsettled, express->arrival + 1);
+	struct prefix_list blocks = {};
+
+	list_for_each (entry, history_of(d, group)) {
+		_cleanup_prefixes_ struct prefix_list members = {};
+
+		if ((*entry)->arrival < first || !is_short_addition(*entry))
+			continue;
+		members_entry_unpack(*entry, &members);
+		if (pending && prefix_lists_meet(&members, &pending->list))
+			continue;
+		prefix_list_change(&blocks, &members, true);
+		string_set_add(&express->sent, (*entry)->hex_name);
+	}
+	return blocks;
+}
+
+static bool is_all_enforced(const struct change_outcome *result)
+{
+	list_for_each (outcome, &result->groups)
+		if (outcome->error || outcome->presence != GROUP_PRESENT)
+			return false;
+	return !result->unsaved;
+}
+
+/* A failure needs no handling: the blocks are also in the queue, whose request will report it. */
+static void on_express_done(void *data, int status, const struct dfwd_reply *reply)
+{
+	struct syncd *d = data;
+	struct express_blocks *express = &d->group_changes.express;
+
+	if (status == 0 && is_all_enforced(dfwd_result(link_change, reply)))
+		dict_for_each_key (name, &express->sent)
+			string_set_add(&express->done, name);
+	dict_clear(&express->sent);
+}
+
+/* Sends new blocks ahead of the queue, in which they stay. dfwd may need long for another request:
+ * one that has a long list, or that it defers while it compiles a policy. */
+static void send_express(struct syncd *d)
+{
+	struct express_blocks *express = &d->group_changes.express;
+	const struct entries *set = d->log.set;
+	_cleanup_arena_ struct arena arena = {};
+	struct state_change change = {};
+
+	if (dict_size(&express->sent) || express->arrival == set->changes)
+		return;
+	dict_for_each (changed, &set->changed) {
+		const char *group = dict_key(changed);
+		_cleanup_prefixes_ struct prefix_list blocks = {};
+
+		if (changed->unsettled && policy_members_are_blocks(group))
+			blocks = take_express(d, group, changed->unsettled);
+		if (blocks.nr)
+			*list_push(&arena, &change.groups) = make_update(d, &arena, group, &blocks);
+	}
+	express->arrival = set->changes;
+	if (!change.groups.nr || dfwd_call(d, link_change, &change, on_express_done, d) < 0)
+		dict_clear(&express->sent);
+}
+
+/* ---- The turn -------------------------------------------------------------------------------- */
 
 /* A dfwd without any policy takes no blocks. Its first policy may be a follower's part, of which
  * dfwsyncd is not told. So empty changes ask whether it takes them now. */
@@ -492,9 +586,15 @@ void group_changes_turn(struct syncd *d)
 	if (!dfwd_connected(d))
 		return;
 	if (dict_size(&changes->sent)) {
-		hurry_for_blocks(d);
+		send_express(d);
 		return;
 	}
+	if (!changes->express.has_preceded && has_long_change(d)) {
+		changes->express.has_preceded = true;
+		send_express(d);
+	}
+	if (dict_size(&changes->express.sent))
+		return;
 	if (changes->repeat)
 		dict_for_each_key (group, &set->members)
 			repeat_group(d, group, time(NULL), false);
@@ -511,6 +611,7 @@ void group_changes_turn(struct syncd *d)
 		return;
 	}
 	changes->skew = (struct clock_skew){};
+	dict_clear(&changes->express.done);
 	if (!dict_size(&changes->retries))
 		cluster_log_mark_applied(d);
 	/* Return the memory of a long list to the system, which malloc does not do by itself. */
@@ -524,5 +625,7 @@ void group_changes_stop(struct syncd *d)
 	dict_clear(&d->group_changes.sent);
 	dict_clear(&d->group_changes.retries);
 	dict_clear(&d->group_changes.groups);
+	dict_clear(&d->group_changes.express.sent);
+	dict_clear(&d->group_changes.express.done);
 	d->group_changes = (struct group_changes){};
 }

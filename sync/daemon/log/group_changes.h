@@ -39,7 +39,13 @@ struct group_changes {
 	bool recount;	 /* the policy has changed, so ask dfwd which groups it has now */
 	bool recounting; /* the pending request asks that */
 	bool trim;	 /* a long list was processed, so malloc_trim() is due */
-	bool hurried;	 /* dfwd has been told not to defer the pending request */
+	/* Blocks that have overtaken the queue. The sets have the names of their entries. */
+	struct express_blocks {
+		uint64_t arrival;	/* the entries up to this one have been looked at */
+		struct string_set sent; /* dfwd has not answered yet */
+		struct string_set done;
+		bool has_preceded; /* a long change lets them go first only once */
+	} express;
 	/* Corrects clock skew: `seconds` is added to the expiry of entries that the host `author`
 	 * has signed from `since` on. */
 	struct clock_skew {
@@ -54,8 +60,8 @@ int group_changes_append(struct syncd *d, const struct group_update *update, con
  * host's clock is `seconds` ahead of the author's. */
 void group_changes_correct_skew(struct syncd *d, const struct awaited_change *awaited,
 				int64_t seconds);
-/* Returns 0 if dfwd enforces the log's members of the group, -EINPROGRESS, or fail(). */
-int group_changes_progress(struct syncd *d, const char *group);
+/* Returns 0 if dfwd enforces the change of a group, -EINPROGRESS, or fail(). */
+int group_changes_progress(struct syncd *d, const struct awaited_change *awaited);
 /* Called once per event loop iteration. */
 void group_changes_turn(struct syncd *d);
 void group_changes_stop(struct syncd *d);
