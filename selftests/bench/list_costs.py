@@ -4,7 +4,10 @@
 The lists are a million addresses, one country, and all countries but three. The countries come from
 Debian's package tor-geoipdb, or from its files in the folder DFW_GEOIP. Memory is what a list adds
 to the kernel, dfwd and dfwsyncd of the host that receives it. The kernel's part is that of the
-whole machine, which must be idle."""
+whole machine, which must be idle.
+
+Further rows have the longest block and quarantine while such a list loads, and a new connection
+beside it against the release. --only selects costs or connections."""
 import ipaddress
 import os
 import random
@@ -13,12 +16,15 @@ import statistics
 import time
 import fleet
 import place
+import vm_to_vm
 from frames import progress
+from report import RELEASE, release_row
 
 ADDRESSES = 1000000
 GEOIP = os.environ.get("DFW_GEOIP", "/usr/share/tor")
 DAEMONS = ("dfwd", "dfwsyncd")
 CHANGES = 5   # of each kind, with the list and without it
+CONNECTION_LIMIT = 1.1
 SETTLE_S = 4  # the kernel and the daemons free memory late
 
 
@@ -86,6 +92,20 @@ def change_costs(host, first_port):
     return [statistics.median(kind) for kind in zip(*costs)]
 
 
+def longest_waits(host, path):
+    """The ms of the slowest block and of the slowest quarantine, while the list is loaded again."""
+    host.ctl("group", "del", "listed", "--file", path)
+    time.sleep(SETTLE_S)
+    loading, blocks, quarantines = host.begin("group", "add", "listed", "--file", path), [], []
+    while not blocks or loading.poll() is None:
+        address = socket.inet_ntoa((0xC6120000 + len(blocks)).to_bytes(4, "big"))  # 198.18.0.0/15
+        blocks.append(seconds(lambda one=address: host.ctl("block", one))[0])
+        quarantines.append(seconds(lambda: host.ctl("quarantine", host.vports[2].name))[0])
+        quarantines.append(seconds(lambda: host.ctl("unquarantine", host.vports[2].name))[0])
+    fleet.finish(loading)
+    return 1000 * max(blocks), 1000 * max(quarantines)
+
+
 def nft_costs(host, entries):
     """The MB of sets with the entries, and the times to load them."""
     flags = "flags interval; auto-merge; " if any("/" in entry for entry in entries) else ""
@@ -112,6 +132,7 @@ def list_rows(number, title, entries, memory_limit, load_limit):
     beside = change_costs(first, 200)
     kernel, daemons = (kernel_mb() - kernel) / 2, daemons_mb(second) - daemons
     nft_memory, nft_took = nft_costs(first, entries)
+    block, quarantine = longest_waits(first, path)
     place.clear_away()
     return [{"name": f"{title}, {name}", "figure": figure, "unit": unit, "limit": limit}
             for name, figure, unit, limit in (
@@ -124,15 +145,45 @@ def list_rows(number, title, entries, memory_limit, load_limit):
                 ("load, processor time", 1000 * took[1], "ms", None),
                 ("the same / nft", 100 * took[1] / nft_took[1], "%", None),
                 ("apply / without", 100 * beside[0] / without[0], "%", 200),
-                ("quarantine / without", 100 * beside[1] / without[1], "%", 200))]
+                ("quarantine / without", 100 * beside[1] / without[1], "%", 200),
+                ("slowest block while it loads", block, "ms", None),
+                ("slowest quarantine while it loads", quarantine, "ms", None))]
+
+
+def connection_row(title, entries, options):
+    """The time that dfw adds to a connection between two VMs, while the list is blocked."""
+    progress(f"{title}: connections")
+    hosts = vm_to_vm.new_hosts(vm_to_vm.Setup(), options)
+    for name in (RELEASE, vm_to_vm.DFW):
+        daemon = hosts[name].daemon
+        with open(daemon.work + "/list", "w", encoding="ascii") as file:
+            file.write("\n".join(entries) + "\n")
+        daemon.ctl("block", "--force", "--file", file.name)
+    time.sleep(SETTLE_S)
+    _, added = vm_to_vm.measure("scattered", hosts, options)
+    place.clear_away()
+    return release_row(f"{title}, new connection", added[vm_to_vm.DFW], added[RELEASE], "us",
+                       CONNECTION_LIMIT)
+
+
+def each_list(options):
+    """Yields the title and the entries of each list, and the aim for its memory."""
+    yield "a million addresses", addresses(ADDRESSES // options.shrink), 50
+    if not os.path.exists(GEOIP + "/geoip"):
+        return
+    countries = {"one country": lambda code: code == "US",
+                 "all countries but three": lambda code: code not in ("DE", "AT", "CH")}
+    for title, is_wanted in countries.items():
+        yield title, list(prefixes(is_wanted))[::options.shrink], 300
 
 
 def list_costs(options):
-    rows = list_rows(0, "a million addresses", addresses(ADDRESSES // options.shrink), 50, 50)
+    rows, skipped = [], []
+    for number, (title, entries, memory_limit) in enumerate(each_list(options)):
+        if options.only != "connections":
+            rows += list_rows(number, title, entries, memory_limit, 50)
+        if options.only != "costs":
+            rows.append(connection_row(title, entries, options))
     if not os.path.exists(GEOIP + "/geoip"):
-        return {"rows": rows, "skipped": [("lists of countries", "tor-geoipdb is not installed")]}
-    countries = {"one country": lambda code: code == "US",
-                 "all countries but three": lambda code: code not in ("DE", "AT", "CH")}
-    for number, (title, is_wanted) in enumerate(countries.items(), 1):
-        rows += list_rows(number, title, list(prefixes(is_wanted))[::options.shrink], 300, 50)
-    return {"rows": rows}
+        skipped.append(("lists of countries", "tor-geoipdb is not installed"))
+    return {"rows": rows, "skipped": skipped}

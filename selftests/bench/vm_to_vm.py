@@ -39,7 +39,7 @@ class VmHost(Host):
     def __init__(self, name, setup):
         self.name, self.space, self.setup = name, ID + name, setup
         self.vports = {}  # with_dfw() adds the guests itself, since they have several addresses
-        self.guests, self.vm_spaces = {}, []
+        self.guests, self.vm_spaces, self.daemon = {}, [], None
         space_make(self.space)
         self.bridge()
         inside(self.space, "sysctl", "-qw", f"net.ipv4.ip_forward={setup.routed:d}")
@@ -76,7 +76,7 @@ class VmHost(Host):
         return self
 
     def with_dfw(self, build, rules=RULES):
-        daemon = Dfw(self, {}, build=build)
+        daemon = self.daemon = Dfw(self, {}, build=build)
         with open(daemon.work + "/loads.dfw", "w", encoding="ascii") as file:
             file.write("default in drop\ndefault out allow\n")
             for i, (source, protocol, port) in enumerate(rules):
