@@ -20,13 +20,15 @@ page() { typed --loosely "$ROOT/docs/$1.md" "${2:-}"; }
 # given DESCRIPTION SCRIPT: sets up what the next page assumes
 given() { must "$1" saying on bash -ec "cd /root; $2"; }
 
+# The files of tor-geoipdb are only unpacked, since the package would start Tor.
 installed() {
     machine_new "$SUITE" && cp "${PACKAGES[@]}" "$M/root/root/" && sudo_on "$M/root" &&
         echo "127.0.0.1 hv1" >>"$M/root/etc/hosts" && touch "$M/root/var/log/auth.log" &&
         saying "$MACHINE" run "$M" sh -c "export DEBIAN_FRONTEND=noninteractive
             apt-get update -qq && apt-get install -y -qq --no-install-recommends /root/*.deb \
                 bpftool curl fail2ban ipset iptables jq nfdump nftables python3-systemd \
-                libvirt-clients libvirt-daemon-system qemu-system-x86" && boots
+                libvirt-clients libvirt-daemon-system qemu-system-x86 &&
+            cd /tmp && apt-get download -qq tor-geoipdb && dpkg -x tor-geoipdb_*.deb /" && boots
 }
 must "a machine of $SUITE with the packages" installed
 given "the state after the README" 'hostname hv1
