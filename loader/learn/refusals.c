@@ -11,7 +11,7 @@
 #define FAILOVER_NS   (2 * SECOND_NS)  /* how long the previous master may still hold an address */
 #define WARNING_NS    (3 * SECOND_NS)  /* from then on a refusal is a problem */
 #define ERROR_NS      (30 * SECOND_NS) /* and one that no handover of an address explains */
-#define EAGER_NS      (SECOND_NS / 4)  /* the interval of questions until it is a problem */
+#define EAGER_NS      (SECOND_NS / 4)  /* the interval of questions while it may be a failover */
 #define PATIENT_NS    SECOND_NS	       /* and afterwards */
 #define REFUSALS_EACH DFW_VPORT_ADDRESSES /* of one vport */
 #define SURPLUS_EACH  8			  /* those of them that may be for lack of room */
@@ -132,12 +132,29 @@ static void remind_holder(struct learn *learn, const struct vport *vport,
 		question_ask_network(vport, &probe);
 }
 
+static bool is_upheld(const struct learn *learn, const struct refusal *refusal)
+{
+	return refusal && refusal->is_contested &&
+	       (local_holder(learn, refusal) || remote_holder(learn, refusal));
+}
+
+/* Linux answers for an address on all its NICs, so a clone would otherwise have a new claim. */
+static bool is_upheld_at_sibling(const struct learn *learn, const struct vport *vport,
+				 const struct dfw_addr *address)
+{
+	EACH_SIBLING (learn->vports, vport, sibling)
+		if (specs_meet(sibling->spec, vport->spec) &&
+		    is_upheld(learn, find_refusal(learn, sibling->slot, address)))
+			return true;
+	return false;
+}
+
 bool refusals_uphold(struct learn *learn, const struct vport *vport, const struct dfw_event *event)
 {
 	struct refusal *refusal = find_refusal(learn, vport->slot, &event->key.local);
 
 	if (!refusal)
-		return false;
+		return is_upheld_at_sibling(learn, vport, &event->key.local);
 	if (event->reason == DFW_CLAIM_USED || event->reason == DFW_CLAIM_KEPT) {
 		refusal->used_ns = monotonic_ns();
 		refusal->questions = 0;
@@ -149,8 +166,7 @@ bool refusals_uphold(struct learn *learn, const struct vport *vport, const struc
 		refusal->mac_ns = monotonic_ns();
 		refusal->is_contested = false;
 	}
-	if (!refusal->is_contested ||
-	    (!local_holder(learn, refusal) && !remote_holder(learn, refusal)))
+	if (!is_upheld(learn, refusal))
 		return false;
 	if (event->reason == DFW_CLAIM_KEPT && refusal->decision.owner_has_learned)
 		remind_holder(learn, vport, refusal);
@@ -171,7 +187,8 @@ static bool goes_on(struct learn *learn, struct refusal *refusal)
 	if (refusal->questions == QUESTIONS)
 		return false;
 	refusal->questions++;
-	refusal->due_ns = now + (is_problem(refusal) ? PATIENT_NS : EAGER_NS);
+	refusal->due_ns =
+		now + (is_problem(refusal) || refusal->is_contested ? PATIENT_NS : EAGER_NS);
 	question_ask_vm(learn, vport, &claim->address, claim->vlan, claim->mac);
 	return true;
 }

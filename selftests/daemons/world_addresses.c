@@ -496,6 +496,7 @@ static void rests(int address)
 	const int guest = (int)world_below(GUESTS);
 
 	stations[guest].is_silent = true;
+	live(500); /* no guest probes for an address that it has just answered for */
 	stations[guest].is_probing = world_below(2);
 	printf("# %s %s\n", stations[guest].name,
 	       stations[guest].is_probing ? "reboots" : "pauses");
@@ -655,6 +656,22 @@ static void test_cases(void)
 		live(FAILOVER_MS);
 		check_owners();
 		check_status();
+		wakes(0);
+		live(FAILOVER_MS);
+	}
+	TEST("nor does a clone that then uses the address on its other NIC")
+	{
+		firsts[200] = &nics[0];
+		announce(&nics[0], 200);
+		live(FAILOVER_MS);
+		seconds[200] = &nics[4];
+		cloned_ns[200] = monotonic_ns();
+		announce(&nics[4], 200);
+		live(CONFLICT_MS);
+		stations[0].is_silent = true;
+		announce(&nics[5], 200);
+		live(FAILOVER_MS);
+		check_owners();
 		wakes(0);
 		live(FAILOVER_MS);
 	}
