@@ -477,17 +477,17 @@ hook_of() { ctl -j uplink list | jq -r --arg n "$1" '.[] | select(.name == $n) |
 
 # ---- other builds --------------------------------------------------------------------------------
 
-# build_of COMMIT [-O0]: builds the commit's daemons and dfwctl once, and prints their folder. -O0
-# takes a third of the time, and leaves the datapath as it is.
+# build_of COMMIT [-O0]: builds the commit's daemons, dfwctl and dfw-follow once, and prints their
+# folder. -O0 takes a third of the time, and leaves the datapath as it is.
 build_of() (
     local folder=$BUILD/former/$1${2:-}
     # Two tests may want the same build at once.
     mkdir -p "$BUILD/former" && exec 9>"$folder.lock" && flock 9 || return 1
-    if [[ ! -x $folder/build/dfwsyncd ]]; then
+    if [[ ! -x $folder/build/dfw-follow ]]; then
         rm -rf "$folder" && mkdir -p "$folder" &&
             git -C "$ROOT" archive "$1" | tar x -C "$folder" || return 1
-        CFLAGS=${2:--O2} make -s -C "$folder" WERROR= ${2:+FORTIFY=} build/{dfwd,dfwctl,dfwsyncd} \
-            >"$TMP/make" 2>&1 ||
+        CFLAGS=${2:--O2} make -s -C "$folder" WERROR= ${2:+FORTIFY=} \
+            build/{dfwd,dfwctl,dfwsyncd,dfw-follow} >"$TMP/make" 2>&1 ||
             { tail -n 5 "$TMP/make" >&2; return 1; }
     fi
     echo "$folder/build"
