@@ -81,7 +81,7 @@
 #define DFW_LAYOUT_VERSION 29
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
- * the previous build has this number, or that of 0.6; dfwd refuses other pins. */
+ * the previous build has this number; dfwd refuses other pins. */
 #define DFW_FLOWS_SINCE 28
 
 #define DFW_MAX_VPORTS	 10000
