@@ -254,7 +254,7 @@ static int switch_to_intake(struct realised *realised, const struct group_plan *
 	realised->members_unsynced = true;
 	group_members_swap(&realised->members, plan->group, &intake->members, &plan->added);
 	r = listed_swap(&realised->lists, realised->object, &intake->list);
-	if (r == 0 && intake->changes_list)
+	if (r == 0 && (changes.added.nr || changes.removed.nr))
 		r = revision_bump(realised);
 	if (r == 0)
 		return 0;
@@ -581,7 +581,7 @@ int groups_plan(struct realised *realised, const struct group_update *update, bo
 {
 	int r;
 
-	if (intake && streq(intake->group, update->group) && list_intake_catch_up(intake)) {
+	if (intake && streq(intake->plan.group, update->group) && list_intake_catch_up(intake)) {
 		*plan = intake->plan;
 		plan->intake = intake;
 		intake->plan = (struct group_plan){};

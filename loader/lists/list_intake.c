@@ -17,7 +17,6 @@ static void change_copies(struct list_intake *intake)
 	packed_list_change(&intake->members, &plan->leaving, false);
 	member_rows_encode(&intake->rows, &intake->members);
 	address_list_plan(&intake->list, &changes, &intake->members);
-	intake->changes_list = intake->list.next.nr > 0;
 	listed_commit_copy(&intake->list);
 }
 

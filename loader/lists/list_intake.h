@@ -23,7 +23,6 @@ struct list_intake {
 	struct packed_list members;
 	struct member_rows rows; /* the members, for state.db */
 	struct address_list list;
-	bool changes_list; /* some address gets other groups */
 };
 
 /* Starts the thread, and takes over the plan, which has been read but not resolved. Only one intake

@@ -1,9 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks what a cluster does while a dfwd takes a long list in, and lists that are limited to a
  * network. The VM of h0 is at 10.77.0.1, that of h1 at 10.77.0.2. */
+#define PER_PROCESS _Thread_local
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "selftests/support/classifier/random.h"
+#include "selftests/support/world/world.h"
 
 #define LIST_FILE    "/etc/dfw/list"
 #define LOADING_FILE "/etc/dfw/loading"
@@ -15,8 +17,6 @@
 	"in-a: allow in from a service tcp 1\nrest: allow in from rest service tcp 2\n"
 
 enum { IN_A = 1, IN_REST, ANYONE = 7000 };
-
-extern pid_t world_slow_helpers; /* see selftests/support/world/world.h */
 
 static pid_t loading;
 
@@ -36,7 +36,7 @@ static void write_list(int version, const char *members)
 /* Starts the command at h0. The helper thread of the host `slow` does not end by itself. */
 static void begin_load(int slow, const char *command, int version, const char *members)
 {
-	_cleanup_free_ char *words = host_text("%s --replace --file " LIST_FILE, command);
+	_cleanup_free_ char *words = host_text("%s --file " LIST_FILE, command);
 
 	on(0);
 	write_list(version, members);
@@ -116,7 +116,7 @@ static void test_loading(int slow)
 	TEST(slow ? "a block and a quarantine overtake a list that another host takes in"
 		  : "a block and a quarantine overtake a list that their own host takes in")
 	{
-		begin_load(slow, "group add a", first, one);
+		begin_load(slow, "group add a --replace", first, one);
 		CHECK(is_free_on_both(first + 1) && does_at_first(block));
 		CHECK(is_blocked_on_both(first + 1) && quarantines_and_lifts());
 		CHECK(is_loading() && !reaches_on(slow, first, IN_A));
@@ -125,7 +125,7 @@ static void test_loading(int slow)
 	}
 	TEST("...and a block also a list of blocks; both are then enforced and saved")
 	{
-		begin_load(slow, "block", first, other);
+		begin_load(slow, "block --replace", first, other);
 		CHECK(does_at_first(between) && is_blocked_on_both(first + 3));
 		CHECK(is_loading() && reaches_on(slow, first + 2, ANYONE));
 		CHECK(!reaches_on(slow, first + 1, ANYONE) && ends_load());
@@ -139,7 +139,7 @@ static void test_conflicts(void)
 {
 	TEST("a list is planned again if a change in between names one of its members")
 	{
-		begin_load(0, "group add a", 1, "10.77.0.60\n");
+		begin_load(0, "group add a --replace", 1, "10.77.0.60\n");
 		CHECK(does("group add a 10.77.0.60") && does("group del a 10.77.0.60"));
 		CHECK(ends_load() && reaches_on(0, 60, IN_A) && reaches_on(1, 60, IN_A));
 	}
@@ -147,7 +147,7 @@ static void test_conflicts(void)
 	{
 		pid_t block;
 
-		begin_load(1, "block", 2, "");
+		begin_load(1, "block --replace", 2, "");
 		block = spawn_words("dfwctl", "block 10.77.0.53", PRINTED_FILE);
 		poll(NULL, 0, 1500);
 		CHECK(waitpid(block, &(int){0}, WNOHANG) == 0 && ends_load());
@@ -155,7 +155,7 @@ static void test_conflicts(void)
 	}
 	TEST("a new policy and a new vport in between get the classes of the list")
 	{
-		begin_load(0, "group add a", 3, "10.77.0.16/29\n");
+		begin_load(0, "group add a --replace", 3, "10.77.0.16/29\n");
 		CHECK(writes(POLICY_FILE, RULES "more: allow in from 10.77.0.22 service tcp 3\n"));
 		CHECK(does("policy apply --wait 30 " POLICY_FILE));
 		CHECK(does("vport add web --dev tap3 --mac 02:00:00:00:77:21 --ip 10.77.0.21 "
@@ -164,6 +164,67 @@ static void test_conflicts(void)
 		for (int peer = 16; peer < 24; peer++)
 			CHECK(reaches(peer, 1, IN_A) &&
 			      reaches(peer, 1, IN_REST) == (peer == 20 || peer >= 22));
+	}
+}
+
+/* Blocks as many addresses as fill one entry of the log, and `members`. */
+static bool replaces_blocks_alone(const char *members)
+{
+	FILE *file = fopen(LIST_FILE, "we");
+
+	for (int i = 0; i < 20000; i++)
+		fprintf(file, "9.0.%d.%d\n", i / 256, i % 256);
+	fputs(members, file);
+	fclose(file);
+	return fails("block --replace --file " LIST_FILE, 4, "h1");
+}
+
+static void test_failing_closed(void)
+{
+	TEST("a list ends a connection that began while a wider block was lifted in between")
+	{
+		struct conversation c = {.vm = 1, .peer = 81, .vm_port = ANYONE};
+
+		CHECK(does_at_first("block --replace 100.6.0.0/16 10.77.0.80/30"));
+		begin_load(0, "block", 6, "10.77.0.81\n");
+		CHECK(does("unblock 10.77.0.80/30") && handshake(&c) && goes_on(&c));
+		CHECK(ends_load() && !goes_on(&c));
+	}
+	TEST("a host whose clock is ahead confirms a timed block only once it enforces it")
+	{
+		pid_t block;
+
+		on(1);
+		world->clock_offset_s = 600;
+		begin_load(1, "group add b", 7, "");
+		block = spawn_words("dfwctl", "block 10.77.0.85 --for 60s", PRINTED_FILE);
+		poll(NULL, 0, 1500);
+		CHECK(waitpid(block, &(int){0}, WNOHANG) == 0 && ends_load());
+		CHECK(await_printed(block) == 0 && is_blocked_on_both(85));
+		world->clock_offset_s = 0;
+	}
+	TEST("neither a removal nor the end of a list in the form of release 0.7 overtakes the "
+	     "list")
+	{
+		CHECK(does_at_first("block --replace 10.77.0.89"));
+		for (int i = HOSTS - 1; i >= 0; i--)
+			syncd_end(i, SIGTERM);
+		/* A host that has not heard from the others packs no list. */
+		syncd_start(0);
+		CHECK(soon_ends_with("block 10.77.0.89", 4, "h1"));
+		CHECK(replaces_blocks_alone("10.77.0.88/30\n10.77.0.95\n"));
+		world_slow_helpers = hosts[1].dfwd;
+		on(1);
+		for (int start = 0; start < 2; start++) {
+			if (start)
+				syncd_end(1, SIGKILL);
+			syncd_start(1);
+			poll(NULL, 0, 5000);
+			CHECK(!reaches_on(1, 89, ANYONE));
+			CHECK(reaches_on(1, 95, ANYONE));
+		}
+		world_slow_helpers = 0;
+		CHECK(soon_reaches(95, 2, ANYONE, false) && is_blocked_on_both(89) && rejoins(2));
 	}
 }
 
@@ -291,6 +352,7 @@ int main(void)
 	test_loading(0);
 	test_loading(1);
 	test_conflicts();
+	test_failing_closed();
 	test_networks();
 	return cluster_end();
 }

@@ -16,6 +16,7 @@
 /* Members per log entry. A request to dfwd that has so many takes no further group. */
 #define ADDED_MEMBERS_MAX 20000
 #define PLAIN_MEMBERS_MAX 8 /* more go to dfwd packed */
+#define EXPRESS_DONE_MAX  4096
 #define RETRY_MS	  5000
 #define PROBE_MS	  500
 #define SKEW_MIN_S	  3 /* smaller clock skew is ignored, since it may be only network delay */
@@ -298,7 +299,8 @@ int group_changes_progress(struct syncd *d, const struct awaited_change *awaited
 	const bool is_queued = queued && (queued->list.nr || queued->unsettled);
 
 	if (is_queued || dict_has(&changes->sent, group)) {
-		if (entry && dict_has(&changes->express.done, entry))
+		/* Only the queue has the correction of clock skew for sure. */
+		if (entry && dict_has(&changes->express.done, entry) && !changes->skew.seconds)
 			return 0;
 		return -EINPROGRESS;
 	}
@@ -483,12 +485,27 @@ static bool has_long_change(const struct syncd *d)
 	return false;
 }
 
-/* Whether the entry adds a few members. A part of a long change is packed, however short it is. */
-static bool is_short_addition(const struct log_entry *entry)
+/* Whether the entry follows a full one that has its members as text, as the next part of a list. */
+static bool continues_list(const struct entries *set, const struct log_entry *entry)
+{
+	list_for_each (name, &entry->parents) {
+		const struct log_entry *parent = dict_get(&set->names, *name);
+
+		if (parent && parent->host == entry->host && parent->members.converted &&
+		    parent->members.nr == ADDED_MEMBERS_MAX)
+			return true;
+	}
+	return false;
+}
+
+/* Whether the entry adds a few members, and is no part of a long change. Such a part is packed,
+ * however short it is, unless the cluster may have a host of release 0.7. */
+static bool is_short_addition(const struct entries *set, const struct log_entry *entry)
 {
 	const struct members_content *members = &entry->members;
 
-	return members->in && members->converted && members->nr <= PREFIX_LIST_SHORT;
+	return members->in && members->converted && members->nr <= PREFIX_LIST_SHORT &&
+	       !continues_list(set, entry);
 }
 
 /* Returns the new blocks of a group that may overtake, and notes their entries. Those that the
@@ -503,14 +520,16 @@ static struct prefix_list take_express(struct syncd *d, const char *group, uint6
 	list_for_each (entry, history_of(d, group)) {
 		_cleanup_prefixes_ struct prefix_list members = {};
 
-		if ((*entry)->arrival < first || !is_short_addition(*entry))
+		if ((*entry)->arrival < first || !is_short_addition(d->log.set, *entry))
 			continue;
 		members_entry_unpack(*entry, &members);
 		if (pending && prefix_lists_meet(&members, &pending->list))
 			continue;
-		prefix_list_change(&blocks, &members, true);
+		members_entry_unpack(*entry, &blocks);
 		string_set_add(&express->sent, (*entry)->hex_name);
 	}
+	if (prefix_list_sort(&blocks) < 0)
+		out_of_memory();
 	return blocks;
 }
 
@@ -528,6 +547,9 @@ static void on_express_done(void *data, int status, const struct dfwd_reply *rep
 	struct syncd *d = data;
 	struct express_blocks *express = &d->group_changes.express;
 
+	/* The queue may never become empty. A command that is forgotten here waits for it. */
+	if (dict_size(&express->done) > EXPRESS_DONE_MAX)
+		dict_clear(&express->done);
 	if (status == 0 && is_all_enforced(dfwd_result(link_change, reply)))
 		dict_for_each_key (name, &express->sent)
 			string_set_add(&express->done, name);
@@ -548,11 +570,16 @@ static void send_express(struct syncd *d)
 	dict_for_each (changed, &set->changed) {
 		const char *group = dict_key(changed);
 		_cleanup_prefixes_ struct prefix_list blocks = {};
+		struct group_update update;
 
 		if (changed->unsettled && policy_members_are_blocks(group))
 			blocks = take_express(d, group, changed->unsettled);
-		if (blocks.nr)
-			*list_push(&arena, &change.groups) = make_update(d, &arena, group, &blocks);
+		if (!blocks.nr)
+			continue;
+		update = make_update(d, &arena, group, &blocks);
+		/* No removal overtakes: the list may bring a prefix that takes its place. */
+		update.removed = NULL;
+		*list_push(&arena, &change.groups) = update;
 	}
 	express->arrival = set->changes;
 	if (!change.groups.nr || dfwd_call(d, link_change, &change, on_express_done, d) < 0)
