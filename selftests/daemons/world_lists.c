@@ -462,6 +462,185 @@ static void test_untidy_input(void)
 	}
 }
 
+/* ---- Trace, diff, assertions and the report -------------------------------------------------- */
+
+enum { FIRST_PROBE = 64, PROBES = 16, SPACES = 3, ENTRIES = 3 }; /* odd probes are IPv6 */
+
+#define text(...)  arena_printf(&arena, __VA_ARGS__)
+#define OTHER_FILE "/etc/dfw/other.dfw"
+#define FROM_G	   "r: allow in from g service tcp 80\n"
+
+static struct arena arena;
+/* The members of g: everywhere, in the network of vm1, and in that of vm2. */
+static struct entry {
+	bool v6;
+	int first, last;
+} entries[SPACES][ENTRIES];
+
+static const char *peer_text(int peer, bool v6)
+{
+	return text(v6 ? "fd77::%x" : "10.77.0.%d", peer);
+}
+
+static const char *probe_text(int probe)
+{
+	return peer_text(FIRST_PROBE + probe / 2, probe & 1);
+}
+
+static bool is_entered(int probe, int vm)
+{
+	const int peer = FIRST_PROBE + probe / 2;
+
+	for (int i = 0; i < 2 * ENTRIES; i++) {
+		const struct entry *entry = &entries[i < ENTRIES ? 0 : vm][i % ENTRIES];
+
+		if (entry->v6 == (probe & 1) && entry->first <= peer && peer <= entry->last)
+			return true;
+	}
+	return false;
+}
+
+static bool replaces_entries(int space)
+{
+	static const char *const options[SPACES] = {"", "--network default", "--network acme"};
+	FILE *file = fopen(LIST_FILE, "we");
+
+	for (struct entry *entry = entries[space]; entry < entries[space] + ENTRIES; entry++) {
+		const int first = FIRST_PROBE + (int)below(PROBES / 2), bits = (int)below(3);
+		const struct span span = {one_in(2), first >> bits << bits, bits};
+
+		if (one_in(2)) {
+			*entry = (struct entry){span.v6, first, first + (int)below(3)};
+			fprintf(file, "%s-%s", peer_text(first, span.v6),
+				peer_text(entry->last, span.v6));
+		} else {
+			*entry = (struct entry){span.v6, span.first, span.first + (1 << bits) - 1};
+			print_span(file, span);
+		}
+		fputs("\n", file);
+	}
+	print_ballast(file, one_in(3) ? 4500 : 0);
+	fclose(file);
+	return does(text("group add g --replace --file " LIST_FILE " %s", options[space]));
+}
+
+/* Writes a policy with a zone for each probe, and the rules. */
+static bool writes_zones(const char *path, const char *rules)
+{
+	const char *zones = "group g { }\n";
+
+	for (int probe = 0; probe < PROBES; probe++)
+		zones = text("%sgroup p%d { %s }\n", zones, probe, probe_text(probe));
+	return writes(path, text("%sb: drop in from 100.64.0.0/10\n"
+				 "far: drop in from 10.77.0.72/29, fd77::48/125\n%s",
+				 zones, rules));
+}
+
+/* Returns a rule or an assertion for each probe at each VM. Number `wrong` has the other action. */
+static const char *spelt_out(const char *keyword, int wrong)
+{
+	const char *lines = "";
+
+	for (int i = 0; i < 2 * PROBES; i++) {
+		const bool allows = is_entered(i / 2, 1 + i % 2) != (i == wrong);
+
+		lines = text("%s%s %s in from %s to vport vm%d service tcp 80\n", lines, keyword,
+			     allows ? "allow" : "drop", probe_text(i / 2), 1 + i % 2);
+	}
+	return lines;
+}
+
+static bool assertions_agree(void)
+{
+	const int wrong = (int)below(2 * PROBES);
+
+	return writes_zones(OTHER_FILE, text(FROM_G "%s", spelt_out("assert", -1))) &&
+	       does("policy test --strict " OTHER_FILE) &&
+	       writes_zones(OTHER_FILE, text(FROM_G "%s", spelt_out("assert", wrong))) &&
+	       fails("policy test " OTHER_FILE, 1, "is broken");
+}
+
+static bool diff_agrees(void)
+{
+	const int wrong = (int)below(2 * PROBES);
+
+	return writes_zones(OTHER_FILE, spelt_out("", -1)) &&
+	       shows("-j policy diff active " OTHER_FILE, "{'changes':[]}") &&
+	       writes_zones(OTHER_FILE, spelt_out("", wrong)) &&
+	       shows("-j policy diff active " OTHER_FILE, "{'changes':[{'direction':'in'}]}");
+}
+
+static bool report_agrees(void)
+{
+	_cleanup_json_ json_t *report = does("-j report") ? json_within(printed) : NULL;
+	const json_t *cell;
+	int nr = 0, probe, vm;
+	size_t i;
+
+	json_array_foreach (json_object_get(report, "cells"), i, cell) {
+		const char *ends = text("%s %s", json_text(cell, "from"), json_text(cell, "to"));
+
+		if (sscanf(ends, "p%d z%d", &probe, &vm) == 2)
+			nr += streq(json_text(cell, "state"), "open") == is_entered(probe, vm);
+	}
+	return or_show(nr == 2 * PROBES, "report");
+}
+
+/* A trace of an address runs the datapath, and one of a prefix asks the policy. */
+static bool trace_agrees(int probe, int vm)
+{
+	const char *command =
+		text("trace --exit-code 80 --to vm%d --from %s", vm, probe_text(probe));
+	const bool in = is_entered(probe, vm);
+	struct conversation c = {vm, FIRST_PROBE + probe / 2, probe & 1, .vm_port = 80};
+
+	return segment(&c, true, TH_SYN, 0) == in && fails(command, !in, "") &&
+	       fails(text("%s/%d", command, c.v6 ? 128 : 32), !in, "");
+}
+
+static void test_analyses(void)
+{
+	TEST("trace, diff, assertions and the report agree with a slow loop over a list's entries")
+	{
+		CHECK(does("block --replace 192.0.2.1") && does("vport set vm1 --tag app=z1"));
+		CHECK(does("vport set vm2 --tag app=z2 --network acme"));
+		CHECK(writes_zones(POLICY_FILE, FROM_G) && does("policy apply " POLICY_FILE));
+		CHECK(replaces_entries(1) && replaces_entries(2));
+		for (int step = 0; step < (check_quickly() ? 3 : 20) && check_state.ok; step++) {
+			CHECK(replaces_entries(step % SPACES));
+			CHECK(assertions_agree());
+			CHECK(diff_agrees());
+			CHECK(report_agrees());
+			for (int i = 0; i < 4; i++)
+				CHECK(trace_agrees((int)below(PROBES), 1 + i % 2));
+		}
+	}
+	arena_free(&arena);
+}
+
+static void test_expiry(void)
+{
+	for (int ballast = 0; ballast <= 4500; ballast += 4500)
+		TEST(ballast ? "...also in a long list"
+			     : "a permanent prefix within, beside or around a timed one outlasts "
+			       "it")
+		{
+			FILE *file = fopen(LIST_FILE, "we");
+
+			print_ballast(file, ballast);
+			fputs("10.77.0.80/29\n10.77.0.93\n10.77.0.96/30\n", file);
+			fclose(file);
+			CHECK(enforces("r: allow in service tcp 80\n"));
+			CHECK(does("block --replace 10.77.0.82/31 10.77.0.88/30 10.77.0.92/31"));
+			CHECK(does("block --for 3s --file " LIST_FILE));
+			CHECK(!reaches(80, 1, 80) && !reaches(99, 1, 80));
+			poll(NULL, 0, 5000);
+			for (int peer = 80; peer < 100; peer++)
+				CHECK(reaches(peer, 1, 80) !=
+				      (peer / 2 == 41 || (peer >= 88 && peer < 94)));
+		}
+}
+
 int main(void)
 {
 	host_begin();
@@ -475,5 +654,7 @@ int main(void)
 	test_random();
 	test_list();
 	test_untidy_input();
+	test_analyses();
+	test_expiry();
 	return host_end();
 }
