@@ -658,7 +658,7 @@ static void dfwd_turn(void *data)
 		if (!d->policy_queue.nr && !d->policy_queue.rollout.children.nr)
 			policies_trim(&d->policies);
 		early_block_update(&d->early_block);
-		siblings_link(&d->vports);
+		siblings_link(&d->realised);
 		vms_turn(&d->editor);
 		cluster_link_turn(d);
 		captures_turn(&d->captures);

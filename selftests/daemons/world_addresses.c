@@ -593,6 +593,14 @@ static void test_cases(void)
 		CHECK(belongs_to(60, 0) && belongs_to(160, 0));
 		CHECK(!may_send(&nics[2], 60) && !may_send(&nics[2], 160));
 	}
+	TEST("...but not while that NIC alone is quarantined")
+	{
+		CHECK(or_show(runs("quarantine nic2 --nic"), "quarantine"));
+		CHECK(may_send(&nics[0], 1));
+		CHECK(!may_send(&nics[0], 60) && !may_send(&nics[0], 2));
+		CHECK(runs("unquarantine nic2 --nic"));
+		CHECK(may_send(&nics[0], 60) && may_send(&nics[0], 2));
+	}
 	TEST("traffic moves no address between the NICs of a VM")
 	{
 		const struct frame frame = request(using(&nics[0], 2), ROUTER, false);
