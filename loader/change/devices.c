@@ -157,7 +157,7 @@ static void handle_link_event(const struct link_event *event, void *data)
 		seen(devices, event);
 	vport = vports_find_ifindex(devices->vports, event->ifindex);
 	if (vport)
-		vport->lacks_carrier = !event->running;
+		device_note_link(vport, event);
 }
 
 /* ---- All of them ----------------------------------------------------------------------------- */

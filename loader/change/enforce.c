@@ -51,10 +51,17 @@ static void resync_flows(const struct vports *vports, struct vport *vport)
 	switches_write(vports->object, vport, &next);
 }
 
+void device_note_link(struct vport *vport, const struct link_event *link)
+{
+	vport->lacks_carrier = !link->running;
+	vport->master = link->master;
+}
+
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */
 int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex)
 {
 	struct vport *holder = vports_find_ifindex(enforcer->vports, ifindex);
+	struct link_event link;
 	int r;
 
 	if (holder == vport)
@@ -71,6 +78,10 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 	if (r < 0)
 		return r;
 	vport->attach_failed = false;
+	/* A device that has just gone has no carrier. */
+	if (links_get(ifindex, &link) < 0)
+		link = (struct link_event){};
+	device_note_link(vport, &link);
 	resync_flows(enforcer->vports, vport);
 	vports_reindex(enforcer->vports, vport);
 	if (holder)

@@ -48,6 +48,8 @@ int device_begin(const struct vports *vports, const struct vport *vport, const c
 /* Tells the datapath whether the device is a macvtap, whose directions are reversed. Logs
  * errors. */
 int device_orient(const struct vports *vports, struct vport *vport, uint32_t ifindex);
+/* Notes where the vport's device is plugged in, and whether it has a carrier. */
+void device_note_link(struct vport *vport, const struct link_event *link);
 /* Enforces the vport on the device with this index. */
 int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifindex);
 /* Logs once why the device is unfit for a vport. Returns -EINVAL. */

@@ -217,13 +217,53 @@ void holdings_hear_for_others(struct learn *learn, const struct vport *hearer,
 	}
 }
 
-/* Lets the other vports listen in this one's place, for the next seconds. */
+/* Whether the vport reports the ARP and ND of other stations, if its device has a carrier. */
+static bool listens(const struct vport *vport)
+{
+	return vport->ifindex && vport->config.profile.flags & DFW_PROFILE_LEARN &&
+	       !(vport->config.flags & DFW_VPORT_HELD) && !spec_is_host(vport->spec);
+}
+
+static bool has_listener(const struct learn *learn, const struct vport *vport)
+{
+	for (size_t i = 0; i < learn->vports->nr; i++) {
+		const struct vport *other = learn->vports->list[i];
+
+		if (!other->lacks_carrier && other->master == vport->master && listens(other) &&
+		    specs_meet(other->spec, vport->spec))
+			return true;
+	}
+	return false;
+}
+
+bool holdings_are_unwatched(const struct vport *vport, uint64_t least_ns)
+{
+	return vport->unwatched_ns && !is_within(vport->unwatched_ns, least_ns);
+}
+
+/* Lets the other vports listen in the place of one without a carrier, for the next seconds. If none
+ * can, a stranger could take its addresses unnoticed, so they last only as long as a reboot. */
 static void listen_elsewhere(struct learn *learn, struct vport *vport)
 {
+	const struct vport_spec *spec = vport->spec;
+
+	if (!vport->lacks_carrier || !spec->nr_learned || !listens(vport)) {
+		vport->unwatched_ns = 0;
+		return;
+	}
+	if (is_within(vport->unheard_ns, SECOND_NS))
+		return;
 	vport->unheard_ns = monotonic_ns();
-	for (size_t i = 0; i < vport->spec->nr_learned; i++)
-		question_set(learn, 0, &vport->spec->learned[i], DFW_PROBE_UNHEARD,
+	if (has_listener(learn, vport))
+		vport->unwatched_ns = 0;
+	else if (!vport->unwatched_ns)
+		vport->unwatched_ns = vport->unheard_ns;
+	for (size_t i = 0; i < spec->nr_learned; i++) {
+		question_set(learn, 0, &spec->learned[i], DFW_PROBE_UNHEARD,
 			     vport->unheard_ns + FRESH_NS);
+		if (holdings_are_unwatched(vport, BOOT_NS))
+			holdings_hint(vport, &spec->learned[i]);
+	}
 }
 
 enum holding_state holdings_challenge(struct vport *vport, const struct dfw_addr *address,
@@ -313,6 +353,8 @@ static const char *find_ending(struct vport *vport, const struct kept_address *k
 	if (vport->crowded_ns + FRESH_NS > kept->silent_ns &&
 	    is_within(vport->crowded_ns, 2 * FRESH_NS) && !is_within(kept->silent_ns, GIVEN_UP_NS))
 		return "its VM does not answer for it, and needs its room";
+	if (holdings_are_unwatched(vport, BOOT_NS))
+		return "its device has no carrier, and no other vport would notice a new holder";
 	if (lifetime && !is_within(kept->kept_ns, lifetime))
 		return "its VM does not answer for it";
 	return NULL;
@@ -543,9 +585,7 @@ bool holdings_review(struct learn *learn, bool all)
 	for (size_t i = 0; i < learn->vports->nr; i++) {
 		struct vport *vport = learn->vports->list[i];
 
-		if (vport->ifindex && vport->lacks_carrier &&
-		    !is_within(vport->unheard_ns, SECOND_NS))
-			listen_elsewhere(learn, vport);
+		listen_elsewhere(learn, vport);
 		if ((!compares && !vport->is_unsettled) || spec_is_host(vport->spec))
 			continue;
 		for (size_t k = 0; compares && k < vport->spec->nr_learned; k++) {

@@ -28,6 +28,7 @@ struct address_problems {
 	struct string_map refused;   /* its VM has been refused addresses for some seconds */
 	struct string_map conflicts; /* that lasts, or another machine holds its addresses, too */
 	struct string_map surplus;   /* it has no room for addresses of its VM */
+	struct string_map unwatched; /* nobody would notice another holder of its addresses */
 };
 
 /* Describes the refused and contested addresses for `status`. */

@@ -22,6 +22,7 @@
 #define OUTSIDE	    (-1)
 #define FAILOVER_MS 3000
 #define CONFLICT_MS 7000  /* until a conflict is reported, or has ended */
+#define BOOT_MS	    60000 /* how long an address lasts that nobody can watch */
 #define ERROR_MS    30000 /* until a refusal makes `status` fail */
 
 enum { ARP_REQUEST = 1, ARP_REPLY = 2, SOLICITATION = 135, ADVERTISEMENT = 136 };
@@ -271,20 +272,40 @@ static void live(int ms)
 	}
 }
 
-/* Runs dfwctl on the first host while the network lives. Returns whether it succeeds. */
-static bool runs(const char *command)
+static pid_t starts(const char *command)
+{
+	on(0);
+	return spawn_words("dfwctl", command, PRINTED_FILE);
+}
+
+static bool succeeds(pid_t child)
 {
 	int status = -1;
-	pid_t child;
 
 	on(0);
-	child = spawn_words("dfwctl", command, PRINTED_FILE);
 	while (waitpid(child, &status, WNOHANG) == 0) {
 		live(50);
 		on(0);
 	}
 	read_printed(PRINTED_FILE);
 	return status == 0;
+}
+
+/* Runs dfwctl on the first host while the network lives. Returns whether it succeeds. */
+static bool runs(const char *command)
+{
+	return succeeds(starts(command));
+}
+
+static void set_carrier(const struct nic *nic, bool has_carrier)
+{
+	_cleanup_free_ char *name = host_text("tap%d", nic->tap);
+	struct device *device;
+
+	on(nic->host);
+	device = kernel_device(name);
+	device->down = !has_carrier;
+	kernel_announce_device(device);
 }
 
 /* ---- The oracle ------------------------------------------------------------------------------ */
@@ -585,6 +606,20 @@ static void test_cases(void)
 		CHECK(or_show(has_words(printed, "10.77.0.8*arp-spoof*10.77.0.77*source-address"),
 			      "drops"));
 	}
+	TEST("`watch` tells learning from spoofing, too")
+	{
+		const pid_t watcher = starts("watch --host h1 --seconds 5");
+
+		live(1500);
+		firsts[40] = &nics[3];
+		announce(&nics[3], 40);
+		live(1000);
+		CHECK(!may_send(&nics[4], 78));
+		CHECK(succeeds(watcher));
+		CHECK(or_show(has_words(printed, "nic4*address-pending*nic5*source-address"),
+			      "watch"));
+		CHECK(or_show(!has_words(printed, "spoof"), "watch"));
+	}
 	TEST("a VM may use the address that one NIC is given on its other NIC, and no other VM may")
 	{
 		CHECK(runs("vport set nic2 --learn --ip +10.77.0.60 --ip +fd77::a0"));
@@ -647,6 +682,14 @@ static void test_cases(void)
 		CHECK(or_show(has_words(printed, "10.77.0.100 of nic1*arp-spoof*belongs to nic1"),
 			      "drops"));
 	}
+	TEST("so does the check-up that the console shows")
+	{
+		runs("-j doctor");
+		CHECK(or_show(has_words(printed,
+					"address-refused*VM eve is refused 10.77.0.100, which "
+					"belongs to VM ada*vport set nic1 --forget"),
+			      "doctor"));
+	}
 	TEST("a conflict that lasts makes `status` fail")
 	{
 		live(ERROR_MS);
@@ -685,6 +728,43 @@ static void test_cases(void)
 	}
 }
 
+static void test_carrier(void)
+{
+	const struct nic *const cyd = &nics[3];
+
+	TEST("a VM without a carrier keeps its addresses while another vport listens")
+	{
+		stations[cyd->station].is_silent = true;
+		set_carrier(cyd, false);
+		live(BOOT_MS + CONFLICT_MS);
+		runs("status");
+		CHECK(or_show(!has_words(printed, "address-unwatched"), "status"));
+		CHECK(has_tag(4, cyd->station));
+	}
+	TEST("if none does, `status` says so, and they last as long as a reboot")
+	{
+		stations[nics[4].station].is_silent = true;
+		set_carrier(&nics[4], false);
+		set_carrier(&nics[5], false);
+		live(CONFLICT_MS);
+		runs("status");
+		CHECK(or_show(has_words(printed, "address-unwatched*nic4*10.77.0.4;"), "status"));
+		CHECK(has_tag(4, cyd->station));
+		live(BOOT_MS);
+		CHECK(!has_tag(4, cyd->station));
+	}
+	TEST("the VMs get them again when their links are back")
+	{
+		for (const struct nic *nic = cyd; nic <= &nics[5]; nic++)
+			set_carrier(nic, true);
+		wakes(cyd->station);
+		wakes(nics[4].station);
+		live(CONFLICT_MS);
+		check_owners();
+		check_status();
+	}
+}
+
 int main(int argc, char **argv)
 {
 	const int nr_steps = argc > 2 ? atoi(argv[2]) : 30;
@@ -697,6 +777,7 @@ int main(int argc, char **argv)
 		check_owners();
 		check_status();
 	}
+	test_carrier();
 	test_cases();
 	TEST("each address is its only holder's, or else `status` names the conflict")
 	{
