@@ -351,6 +351,7 @@ int sync_load(struct sync *sync, const void *bytes, size_t nr)
 		if (first == 0)
 			first = r;
 	}
+	registry_apply_floors(&sync->registry);
 	for (size_t i = 0; i < sync->registry.origins.nr; i++)
 		registry_outdate(sync->registry.origins.values[i]);
 	if (reader.bad)

@@ -331,22 +331,38 @@ static void drop_below(struct registry *registry, struct origin *origin, uint64_
 	origin->nr -= nr;
 }
 
+static void note_floor(struct registry *registry, struct origin *origin, uint64_t floor)
+{
+	if (!upper(origin, floor))
+		return;
+	origin->floor = MAX(origin->floor, floor);
+	registry->has_floors = true;
+}
+
+void registry_apply_floors(struct registry *registry)
+{
+	for (size_t i = 0; registry->has_floors && i < registry->origins.nr; i++) {
+		struct origin *origin = registry->origins.values[i];
+
+		if (origin->floor)
+			drop_below(registry, origin, origin->floor);
+		origin->floor = 0;
+	}
+	registry->has_floors = false;
+}
+
 /* Advances `known` over entries that arrived out of order. A host entry takes effect only here,
  * once all earlier versions have arrived. */
 static void advance_known(struct registry *registry, struct origin *origin)
 {
 	for (size_t at = upper(origin, origin->known); at < origin->nr; at++) {
 		const struct entry *entry = origin->entries[at];
-		uint64_t floor;
 
 		if (entry->previous > origin->known)
 			break;
 		origin->known = entry->version;
-		floor = entry->kind == ENTRY_HOST ? entry->epoch : 0;
-		if (floor && upper(origin, floor)) {
-			drop_below(registry, origin, floor);
-			at = upper(origin, origin->known) - 1;
-		}
+		if (entry->kind == ENTRY_HOST)
+			note_floor(registry, origin, entry->epoch);
 	}
 }
 
@@ -479,8 +495,8 @@ int registry_on_entries(struct registry *registry, struct reader reader)
 		if (!r && origin != registry->own && previous <= origin->known &&
 		    origin->known < record.version) {
 			origin->known = record.version;
-			if (record.kind == ENTRY_HOST && record.epoch)
-				drop_below(registry, origin, record.epoch);
+			if (record.kind == ENTRY_HOST)
+				note_floor(registry, origin, record.epoch);
 		}
 		previous = record.version;
 	}

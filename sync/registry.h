@@ -41,6 +41,7 @@ struct entry {
 struct origin {
 	uint32_t host;
 	uint64_t known;
+	uint64_t floor; /* of a rebase that awaits registry_apply_floors(), or 0 */
 	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
 	/* entries up to this version predate the host's last failure, and may be stale */
 	uint64_t outdated;
@@ -74,8 +75,9 @@ struct registry {
 	size_t nr_buckets; /* of each table; a power of two */
 	size_t nr_vports;
 	size_t kept_tombstones; /* of this host, by the last registry_rebase() */
-	int64_t now_ms; /* the time to record in `runs_ms`; 0 during the initial synchronisation */
-	bool news;	/* an entry was written or received; anti-entropy clears it */
+	int64_t now_ms;	 /* the time to record in `runs_ms`; 0 during the initial synchronisation */
+	bool news;	 /* an entry was written or received; anti-entropy clears it */
+	bool has_floors; /* registry_apply_floors() has work to do */
 
 	/* An entry is new, changed or deleted. */
 	void (*changed)(void *data, const struct entry *entry);
@@ -119,6 +121,9 @@ int registry_overtake(struct registry *registry, uint64_t version);
 /* Applies a TLV of entries, up to the first one that is refused. Returns 0, -EBADMSG,
  * -ENOSPC, or an error of entry_verify (<sync/env.h>). */
 int registry_on_entries(struct registry *registry, struct reader reader);
+/* Drops the entries that a rebase has left out. Call it after a whole packet: an entry that has
+ * changed since the rebase follows the host entry, and must not be missing in between. */
+void registry_apply_floors(struct registry *registry);
 
 /* Returns the `known` that another host reaches by this host's entries. It is below ours if an
  * entry that came out of order has replaced the one that ours names. `origin` may be NULL. */

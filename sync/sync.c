@@ -610,6 +610,7 @@ void sync_on_message(struct sync *sync, int64_t wall, uint32_t from, const void 
 		if (r == -ENOSPC)
 			r = 0;
 	}
+	registry_apply_floors(&sync->registry);
 	if (r == -EPROTO)
 		sync->counters.too_new++;
 	else if (r == -EBADMSG || reader.bad)

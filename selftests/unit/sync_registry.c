@@ -73,7 +73,10 @@ static bool pass(const struct host *from, struct host *to, uint32_t origin, uint
 	if (!registry_put_delta(registry_origin(&from->registry, origin), &known, &writer))
 		return false;
 	reader_init(&reader, bytes, writer_used(&writer));
-	return tlv_next(&reader, &type, &value) && registry_on_entries(&to->registry, value) == 0;
+	if (!tlv_next(&reader, &type, &value) || registry_on_entries(&to->registry, value) < 0)
+		return false;
+	registry_apply_floors(&to->registry);
+	return true;
 }
 
 static uint64_t known(const struct host *host, uint32_t origin)
@@ -289,6 +292,33 @@ static void repeated_version(void)
 	}
 }
 
+static void count_deletion(void *data, const struct entry *entry)
+{
+	if (entry->deleted)
+		++*(unsigned int *)data;
+}
+
+static void rebase_keeps_changed(void)
+{
+	TEST("a vport that changes just after a rebase is never missing")
+	{
+		static struct host origin, peer;
+
+		host_init(&origin, 1);
+		host_init(&peer, 2);
+		peer.registry.changed = count_deletion;
+		registry_put(&origin.registry, ENTRY_HOST, (struct uuid){0}, 0, (struct slice){});
+		put(&origin, 1, 1, 1);
+		CHECK(pass(&origin, &peer, 1, 0));
+		registry_rebase(&origin.registry);
+		put(&origin, 1, 2, 1);
+		CHECK(pass(&origin, &peer, 1, known(&peer, 1)));
+		CHECK(known(&peer, 1) == known(&origin, 1) && peer.changes == 0);
+		registry_free(&origin.registry);
+		registry_free(&peer.registry);
+	}
+}
+
 static void rebase_order(void)
 {
 	TEST("a rebase begins with the certificate, ends with the host entry, and has each entry "
@@ -420,6 +450,7 @@ int main(void)
 	forgotten_incarnation();
 	claimed_versions();
 	repeated_version();
+	rebase_keeps_changed();
 	rebase_order();
 	max_entries();
 	removed_later();
