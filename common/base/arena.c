@@ -9,7 +9,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <unistd.h>
 
 #include "common/base/arena.h"
 #include "common/system/heap_limit.h"
@@ -20,7 +19,8 @@
 #define MAX_BLOCK_BYTES (64U << 10)
 /* An arena with this much, such as a large policy, goes on in blocks of this size. They get huge
  * pages, since page faults would take a quarter of the time that fills them. */
-#define HUGE_BLOCK_BYTES (8U << 20)
+#define HUGE_BLOCK_BYTES ((8U << 20) - sizeof(struct arena_block))
+#define HUGE_PAGE_BYTES	 (2U << 20)
 #define ALIGNMENT	 alignof(max_align_t)
 
 /* AddressSanitizer sees only whole blocks, unless it is told which bytes are in use. */
@@ -115,14 +115,12 @@ static struct arena_block *new_block(size_t capacity)
 {
 	const size_t bytes = sizeof(struct arena_block) + capacity;
 	char *memory;
-	size_t in_page;
 
 	/* calloc, since the pages of a big block come zeroed from the kernel. */
 	if (capacity != HUGE_BLOCK_BYTES)
 		return must_have(calloc(1, bytes));
-	memory = must_have(malloc(bytes));
-	in_page = (uintptr_t)memory % (size_t)getpagesize();
-	madvise(memory - in_page, in_page + bytes, MADV_HUGEPAGE);
+	memory = must_have(aligned_alloc(HUGE_PAGE_BYTES, bytes));
+	madvise(memory, bytes, MADV_HUGEPAGE);
 	return memset(memory, 0, bytes);
 }
 
