@@ -122,13 +122,13 @@ struct vport {
 	uint64_t refused_ns;
 	uint32_t refusals_suppressed; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	bool is_unsettled;     /* one of them is pending, or is being asked for */
-	bool lacks_carrier;    /* so its device gets no evidence about them */
-	uint32_t master;       /* the ifindex of its device's bridge or switch, or 0 */
-	uint64_t unheard_ns;   /* when the other vports were last told to listen in its place */
-	uint64_t unwatched_ns; /* since when none of them can; 0: one can, or need not */
-	uint64_t crowded_ns;   /* when it last had no room for a further address */
-	uint64_t seeks_ns;     /* when dfwd last looked at the destination of one of its drops */
+	bool is_unsettled;	/* one of them is pending, or is being asked for */
+	bool lacks_carrier;	/* so its device gets no evidence about them */
+	uint32_t master;	/* the ifindex of its device's bridge or switch, or 0 */
+	uint64_t unheard_ns;	/* when the other vports were last told to listen in its place */
+	uint64_t no_carrier_ns; /* when they were first told so, or 0 */
+	uint64_t crowded_ns;	/* when it last had no room for a further address */
+	uint64_t seeks_ns;	/* when dfwd last looked at the destination of one of its drops */
 	/* dfwd looks once in the host's neighbour tables for the addresses of a VM that was already
 	 * running. `discoveries`: that search is in progress. `discovered`: it has been started,
 	 * and is not repeated. */

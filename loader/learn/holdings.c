@@ -236,32 +236,35 @@ static bool has_listener(const struct learn *learn, const struct vport *vport)
 	return false;
 }
 
-bool holdings_are_unwatched(const struct vport *vport, uint64_t least_ns)
+static bool has_lacked_carrier(const struct vport *vport, uint64_t least_ns)
 {
-	return vport->unwatched_ns && !is_within(vport->unwatched_ns, least_ns);
+	return vport->no_carrier_ns && !is_within(vport->no_carrier_ns, least_ns);
 }
 
-/* Lets the other vports listen in the place of one without a carrier, for the next seconds. If none
- * can, a stranger could take its addresses unnoticed, so they last only as long as a reboot. */
+bool holdings_are_unwatched(const struct learn *learn, const struct vport *vport, uint64_t least_ns)
+{
+	return has_lacked_carrier(vport, least_ns) && !has_listener(learn, vport);
+}
+
+/* Lets the other vports listen in the place of one without a carrier, for the next seconds. They may
+ * be on another VLAN, and then miss a stranger. So its addresses last only as long as a reboot. */
 static void listen_elsewhere(struct learn *learn, struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
 
 	if (!vport->lacks_carrier || !spec->nr_learned || !listens(vport)) {
-		vport->unwatched_ns = 0;
+		vport->no_carrier_ns = 0;
 		return;
 	}
 	if (is_within(vport->unheard_ns, SECOND_NS))
 		return;
 	vport->unheard_ns = monotonic_ns();
-	if (has_listener(learn, vport))
-		vport->unwatched_ns = 0;
-	else if (!vport->unwatched_ns)
-		vport->unwatched_ns = vport->unheard_ns;
+	if (!vport->no_carrier_ns)
+		vport->no_carrier_ns = vport->unheard_ns;
 	for (size_t i = 0; i < spec->nr_learned; i++) {
 		question_set(learn, 0, &spec->learned[i], DFW_PROBE_UNHEARD,
 			     vport->unheard_ns + FRESH_NS);
-		if (holdings_are_unwatched(vport, BOOT_NS))
+		if (has_lacked_carrier(vport, BOOT_NS))
 			holdings_hint(vport, &spec->learned[i]);
 	}
 }
@@ -353,8 +356,8 @@ static const char *find_ending(struct vport *vport, const struct kept_address *k
 	if (vport->crowded_ns + FRESH_NS > kept->silent_ns &&
 	    is_within(vport->crowded_ns, 2 * FRESH_NS) && !is_within(kept->silent_ns, GIVEN_UP_NS))
 		return "its VM does not answer for it, and needs its room";
-	if (holdings_are_unwatched(vport, BOOT_NS))
-		return "its device has no carrier, and no other vport would notice a new holder";
+	if (has_lacked_carrier(vport, BOOT_NS))
+		return "its device has had no carrier for a minute";
 	if (lifetime && !is_within(kept->kept_ns, lifetime))
 		return "its VM does not answer for it";
 	return NULL;

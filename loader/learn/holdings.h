@@ -31,9 +31,10 @@ void holdings_make_room(struct vport *vport);
  * `least_ns`, or NULL. */
 const uint8_t *holdings_rival(const struct vport *vport, const struct dfw_addr *address,
 			      uint64_t least_ns);
-/* Whether for at least `least_ns` no vport could have noticed another holder of the vport's learned
- * addresses, since its device has no carrier. */
-bool holdings_are_unwatched(const struct vport *vport, uint64_t least_ns);
+/* Whether the vport's device has had no carrier for at least `least_ns`, and no other vport would
+ * notice another holder of its learned addresses. */
+bool holdings_are_unwatched(const struct learn *learn, const struct vport *vport,
+			    uint64_t least_ns);
 
 /* Asks the due questions. `all` must be set once a second. Returns whether a vport must change. */
 bool holdings_review(struct learn *learn, bool all);

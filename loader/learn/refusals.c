@@ -302,12 +302,13 @@ static struct string_list list_rivals(struct arena *arena, const struct vport *v
 	return texts;
 }
 
-static struct string_list list_unwatched(struct arena *arena, const struct vport *vport)
+static struct string_list list_unwatched(const struct learn *learn, struct arena *arena,
+					 const struct vport *vport)
 {
 	struct string_list texts = {};
 	char address[ADDR_TEXT_LEN];
 
-	if (holdings_are_unwatched(vport, WARNING_NS))
+	if (holdings_are_unwatched(learn, vport, WARNING_NS))
 		for (size_t i = 0; i < vport->spec->nr_learned; i++)
 			*list_push(arena, &texts) =
 				arena_strdup(arena, addr_format(&vport->spec->learned[i], address));
@@ -347,7 +348,7 @@ static void describe_vport(const struct learn *learn, struct arena *arena,
 	add_texts(arena, &problems->refused, vport, refused);
 	add_texts(arena, &problems->conflicts, vport, conflicts);
 	add_texts(arena, &problems->surplus, vport, surplus);
-	add_texts(arena, &problems->unwatched, vport, list_unwatched(arena, vport));
+	add_texts(arena, &problems->unwatched, vport, list_unwatched(learn, arena, vport));
 }
 
 struct address_problems refusals_describe(const struct learn *learn, struct arena *arena)

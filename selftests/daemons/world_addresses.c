@@ -22,7 +22,7 @@
 #define OUTSIDE	    (-1)
 #define FAILOVER_MS 3000
 #define CONFLICT_MS 7000  /* until a conflict is reported, or has ended */
-#define BOOT_MS	    60000 /* how long an address lasts that nobody can watch */
+#define BOOT_MS	    60000 /* how long an address lasts without a carrier */
 #define ERROR_MS    30000 /* until a refusal makes `status` fail */
 
 enum { ARP_REQUEST = 1, ARP_REPLY = 2, SOLICITATION = 135, ADVERTISEMENT = 136 };
@@ -732,17 +732,25 @@ static void test_carrier(void)
 {
 	const struct nic *const cyd = &nics[3];
 
-	TEST("a VM without a carrier keeps its addresses while another vport listens")
+	TEST("a VM without a carrier keeps its addresses for as long as a reboot")
 	{
 		stations[cyd->station].is_silent = true;
 		set_carrier(cyd, false);
-		live(BOOT_MS + CONFLICT_MS);
+		live(CONFLICT_MS);
 		runs("status");
 		CHECK(or_show(!has_words(printed, "address-unwatched"), "status"));
 		CHECK(has_tag(4, cyd->station));
+		live(BOOT_MS);
+		CHECK(!has_tag(4, cyd->station));
+		set_carrier(cyd, true);
+		wakes(cyd->station);
+		live(CONFLICT_MS);
+		CHECK(has_tag(4, cyd->station));
 	}
-	TEST("if none does, `status` says so, and they last as long as a reboot")
+	TEST("if no other vport listens meanwhile, `status` says so")
 	{
+		stations[cyd->station].is_silent = true;
+		set_carrier(cyd, false);
 		stations[nics[4].station].is_silent = true;
 		set_carrier(&nics[4], false);
 		set_carrier(&nics[5], false);
