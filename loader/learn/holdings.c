@@ -246,8 +246,8 @@ bool holdings_are_unwatched(const struct learn *learn, const struct vport *vport
 	return has_lacked_carrier(vport, least_ns) && !has_listener(learn, vport);
 }
 
-/* Lets the other vports listen in the place of one without a carrier, for the next seconds. They may
- * be on another VLAN, and then miss a stranger. So its addresses last only as long as a reboot. */
+/* Lets the other vports listen in the place of one without a carrier, for the next seconds. They
+ * may be on another VLAN, and miss a stranger. So its addresses last only as long as a reboot. */
 static void listen_elsewhere(struct learn *learn, struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
