@@ -65,8 +65,8 @@ static void fuzz_proxmox(const char *const *files)
 	};
 
 	must_be_valid(pve_guest_object(&arena, &cluster,
-				       &(struct pve_guest){"100", "a", false, files[3], files[1],
-							   "10.0.0.1/24", "ftp", "pool",
+				       &(struct pve_guest){"100", "a", false, true, files[3],
+							   files[1], "10.0.0.1/24", "ftp", "pool",
 							   cluster.nftables}));
 	must_be_valid(pve_node_object(&arena, &cluster, "a", files[2]));
 	must_be_valid(pve_router_object(&arena, &cluster, "a", files[2], "10.0.0.1/24"));
