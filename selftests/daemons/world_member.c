@@ -316,8 +316,8 @@ static void test_running_vm(void)
 	}
 }
 
-/* The VM on h1 announces 10.77.0.33 for some seconds. Returns in how many of them h0 took that for
- * the address of a web VM. */
+/* The VM on h1 announces 10.77.0.33 for some seconds, so often that each of dfwd's questions gets
+ * an answer. Returns in how many of them h0 took that for the address of a web VM. */
 static int announces(int seconds)
 {
 	const struct side side = host_side(2), all = {{255, 255, 255, 255, 255, 255}, {}, {}};
@@ -328,8 +328,8 @@ static int announces(int seconds)
 	frame_arp(&f, 2, side.mac, address, nobody, address);
 	for (int i = 0; i < seconds; i++) {
 		on(VICTIM);
-		device_passes(host->taps[2], false, &f);
-		poll(NULL, 0, 1000);
+		for (int tenth = 0; tenth < 10; tenth++, poll(NULL, 0, 100))
+			device_passes(host->taps[2], false, &f);
 		on(0);
 		nr += reaches(33, VM, FROM_WEB);
 	}
