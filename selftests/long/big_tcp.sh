@@ -34,11 +34,15 @@ allow_big "$HOST" tap1 up0 && tunnel_end "${VM[1]}" 1 "$WIRE_IP" "$WIRE_IP6" eth
     tunnel_end "$WIRE" 2 "${VM_IP[1]}" "${VM_IP6[1]}" w0 ||
     skip_all "this kernel has no BIG TCP in tunnels"
 
-begin() {
-    dfwd_start && vport_add 1 && apply <<<"overlay: allow service vxlan" &&
-        background server exec ip netns exec "$WIRE" iperf3 -s &&
-        until_true 30 tcp_listens "$WIRE" 5201
+serves() {
+    background server exec ip netns exec "$WIRE" iperf3 -s && until_true 30 tcp_listens "$WIRE" 5201
 }
+must "a server listens" serves
+# Linux 6.18 accepts the limits, but loses such frames.
+in_vm 1 timeout 30 iperf3 -c 10.78.6.2 -n 200M >/dev/null 2>&1 ||
+    skip_all "this kernel has no BIG TCP in tunnels, even without dfw"
+
+begin() { dfwd_start && vport_add 1 && apply <<<"overlay: allow service vxlan"; }
 must "a vport allows only VXLAN" begin
 
 # carries ADDRESS SPACE DEVICE [OPTION]: a stream gets through, and that device receives a big frame
