@@ -63,10 +63,10 @@ overtakes() {
         not kill -0 "$HELD" 2>/dev/null &&
         ctl_on "$1" -j status --local | jq -e '.sandbox_failures | add == 0'
 }
-it "a rollback overtakes a generation that the writer compiles" overtakes a
+# The writer has compiled the generation before it enters the log.
+it "a rollback overtakes a generation that another host compiles" overtakes b 1
 is_told() { ! wait "$APPLY" && grep -q "a rollback has replaced" "$TMP/large"; }
 it "...whose apply fails, and says why" is_told
-it "...and one that another host compiles" overtakes b 1
 
 retag() {
     for ((n = 0; ; n++)); do
