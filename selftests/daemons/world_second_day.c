@@ -599,13 +599,19 @@ static void connect_to_neighbour(const struct role *role, bool is_client)
 	}
 }
 
-/* Returns its first role. Each role calls the next. */
-static const struct role *add_application(void)
+static const char *any_env(void)
 {
 	static const char *const envs[] = {"prod", "prod", "prod", "preprod", "test", NULL};
+
+	return ANY_OF(envs);
+}
+
+/* Returns its first role. Each role calls the next. */
+static const struct role *add_application(const char *env)
+{
 	static const char *const names[] = {"web", "api", "db"};
 	static const int sizes[] = {1, 1, 2, 2, 3};
-	const char *env = ANY_OF(envs), *app = free_application_name(env);
+	const char *app = free_application_name(env);
 	const int nr = ANY_OF(sizes);
 	const bool is_tagged_on_platform = !one_in(3);
 	const struct role *first = &roles[nr_roles];
@@ -655,7 +661,7 @@ static void build_site(int nr_applications)
 	add_call(office, proxy);
 	add_call(office, monitor);
 	for (int i = 0; i < nr_applications; i++)
-		add_application();
+		add_application(any_env());
 	poll(NULL, 0, 20000);
 	tag_new_vms();
 }
@@ -673,9 +679,9 @@ static const char *changed_names(void)
 }
 
 /* Half of them begin in monitor mode. Each also tries a connection that it must not get. */
-static void new_application(void)
+static void new_application_in(const char *env)
 {
-	const struct role *first = add_application();
+	const struct role *first = add_application(env);
 	const char *selection = text("--tag app=%s", first->app), *names = changed_names();
 	const struct machine *victim = any_ordinary_vm();
 	const bool monitors = one_in(2);
@@ -815,6 +821,11 @@ static void rename_application(void)
 	do_daily_work(0);
 	add_missing_rules(text("--tag app=%s", app));
 	prune();
+}
+
+static void new_application(void)
+{
+	new_application_in(any_env());
 }
 
 static void (*const events[])(void) = {
@@ -1001,6 +1012,16 @@ static void end_followers(void)
 	}
 }
 
+/* An assertion about an environment says nothing once the events have left no VM there. */
+static void populate(const char *env)
+{
+	EACH_MACHINE (vm)
+		if (streq(vm->role->env, env))
+			return;
+	new_application_in(env);
+	check_site(true);
+}
+
 int main(int argc, char **argv)
 {
 	const int usual_applications = check_quickly() ? 12 : 60;
@@ -1027,6 +1048,8 @@ int main(int argc, char **argv)
 	}
 	TEST("the assertions are proven, and no warning stands")
 	{
+		populate("test");
+		populate("prod");
 		on(0);
 		CHECK(does("policy test --strict"));
 		check_status();
