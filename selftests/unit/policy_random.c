@@ -465,7 +465,10 @@ static void write_operands(FILE *out, const struct operands *operands)
 		const struct operand *operand = &operands->list[i];
 		char text[PREFIX_TEXT_LEN];
 
-		fprintf(out, "%s%s", i ? ", " : "", operand->negated ? "not " : "");
+		if (i > 0)
+			fputs(", ", out);
+		if (operand->negated)
+			fputs("not ", out);
 		switch (operand->kind) {
 		case ANY:
 			fprintf(out, "any");
