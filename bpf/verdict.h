@@ -434,10 +434,6 @@ DFW_STEP int event_flow_copied(const struct dfw_vport_config *config,
 	if (!config || !key || !theirs || config->flags & DFW_VPORT_JOINING ||
 	    dfw_key_is_auxiliary(key) || !event_heard(DFW_EVENT_FLOW_COPIED))
 		return 0;
-	/* The flow log can do without the event, so a large migration must not displace others. */
-	if (!flows_are_exported() &&
-	    bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA) > DFW_EVENTS_BYTES / 2)
-		return 0;
 	event = event_of_flow(config->slot, DFW_EVENT_FLOW_COPIED, key, theirs);
 	if (!event)
 		return 0;

@@ -404,6 +404,13 @@ static long exchange_each(__u64 index, void *data)
 	return 0;
 }
 
+/* Each copy causes an event, and a large migration has more of them than the ring holds. */
+static __always_inline bool exchange_has_backlog(const struct dfw_vport_config *config)
+{
+	return config && config->flags & DFW_VPORT_HELD && event_heard(DFW_EVENT_FLOW_COPIED) &&
+	       bpf_ringbuf_query(&events, BPF_RB_AVAIL_DATA) > DFW_EVENTS_BYTES / 2;
+}
+
 static __always_inline int exchange_all(const struct dfw_exchange_request *request, __u32 bank)
 {
 	struct exchanging exchanging = {
@@ -411,6 +418,8 @@ static __always_inline int exchange_all(const struct dfw_exchange_request *reque
 	__u32 nr = request->nr < DFW_EXCHANGE_MAX ? request->nr : DFW_EXCHANGE_MAX;
 
 	bpf_loop(nr, exchange_each, &exchanging, 0);
+	if (exchange_has_backlog(vport_config(request->slot, bank)))
+		return exchanging.done | DFW_EXCHANGE_BACKLOG;
 	return exchanging.done;
 }
 

@@ -63,6 +63,9 @@ struct dfw_exchange {
 DFW_ASSERT_SIZE(struct dfw_exchange, 48 + sizeof(struct dfw_flow));
 
 #define DFW_EXCHANGE_MAX 1024
+/* A flag in the program's result: the vport is held, and the ring of events is half full. Further
+ * copies should wait until dfwd has read it, or their events may be lost. */
+#define DFW_EXCHANGE_BACKLOG (1U << 16)
 
 /* The program's input, which BPF_PROG_RUN passes as the packet's first bytes. The program returns
  * how many requests succeeded. Only one caller may run it at a time. */

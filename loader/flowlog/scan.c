@@ -58,10 +58,10 @@ struct vport_scan {
 
 /* Whether a flow that is not logged yet began at this vport since the last scan.
  *
- * A flow from another host is logged by the event of its copy. But the datapath leaves out such
- * events when many come at once, and the copy's creation time may be that of its arrival. It is
- * then recognised by the flag DFW_LEG_RESYNC, which an adopted flow has too, by the lack of a
- * verdict, or because the scan has found as many new flows as the datapath has counted. */
+ * A flow from another host is logged by the event of its copy. But that event may be lost, and the
+ * copy's creation time may be that of its arrival. It is then recognised by the flag
+ * DFW_LEG_RESYNC, which an adopted flow has too, by the lack of a verdict, or because the scan has
+ * found as many new flows as the datapath has counted. */
 static bool has_begun_here(const struct vport_scan *vport_scan, const struct dfw_flow *flow)
 {
 	const struct scanned_vport *scanned = vport_scan->scanned;
@@ -133,10 +133,6 @@ static bool take_flow_news(struct vport_scan *vport_scan, const struct dfw_flow_
 			now.state = LOGGED_COPIED;
 	} else if (news->is_new) {
 		news->bytes = now.bytes;
-	} else if (scanned->has_copies && flow->generation &&
-		   flow->last_seen_ns >= MAX(scanned->since_ns, scanned->made_ns)) {
-		/* It has carried bytes here, but the event of its copy was left out. */
-		vport_scan->scan->batch->losses[LOSS_EVENTS]++;
 	}
 	if (before || now.is_seen)
 		logged_flows_put(&scanned->flows, &now);

@@ -182,6 +182,9 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 /* retry delay, doubled each time, for the kernel to refill its memory pools */
 #define TRY_AGAIN_US 200
 
+#define BACKLOG_POLLS	400
+#define BACKLOG_POLL_US 500
+
 int flow_exchange_open(struct flow_exchange *exchange, int program, int array)
 {
 	void *cells = mmap(NULL, DFW_EXCHANGE_MAX * sizeof(*exchange->cells),
@@ -202,7 +205,7 @@ void flow_exchange_close(struct flow_exchange *exchange)
 	*exchange = (struct flow_exchange){.program = -1};
 }
 
-static int run_exchange(const struct flow_exchange *exchange)
+static int run_exchange(struct flow_exchange *exchange)
 {
 	const struct dfw_exchange_request request = {.slot = exchange->slot,
 						     .nr = (uint32_t)exchange->nr};
@@ -215,7 +218,17 @@ static int run_exchange(const struct flow_exchange *exchange)
 	do
 		r = bpf_prog_test_run_opts(exchange->program, &options);
 	while ((r == -EINTR || r == -EAGAIN) && ++try < TRIES);
+	exchange->has_backlog = r == 0 && options.retval & DFW_EXCHANGE_BACKLOG;
 	return r;
+}
+
+/* A run without requests only tells whether the backlog is still there. */
+static void await_reader(struct flow_exchange *exchange)
+{
+	for (int i = 0; exchange->has_backlog && i < BACKLOG_POLLS; i++) {
+		usleep(BACKLOG_POLL_US);
+		run_exchange(exchange);
+	}
 }
 
 static void note_foreign(struct flow_exchange *exchange, const struct dfw_exchange *cell)
@@ -255,6 +268,8 @@ static void keep_unfinished(struct flow_exchange *exchange)
 
 int flow_exchange_flush(struct flow_exchange *exchange)
 {
+	/* A dfwd that has let the last wait run out must not hold up each batch. */
+	const bool has_waited_in_vain = exchange->has_backlog;
 	int r = 0;
 
 	for (int try = 0; exchange->nr && try < TRIES && r == 0; try++) {
@@ -269,6 +284,8 @@ int flow_exchange_flush(struct flow_exchange *exchange)
 	if (exchange->nr && r == 0)
 		r = -ENOMEM;
 	exchange->nr = 0;
+	if (!has_waited_in_vain)
+		await_reader(exchange);
 	return r;
 }
 

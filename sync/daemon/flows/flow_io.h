@@ -33,6 +33,7 @@ struct flow_exchange {
 	size_t nr;   /* number of requests in `cells` that wait for flow_exchange_flush */
 	size_t left; /* after a flush: the first `left` slots have failed every retry */
 	uint32_t slot;
+	bool has_backlog; /* the last run has reported DFW_EXCHANGE_BACKLOG */
 	/* Failed requests since the caller last cleared these counters. */
 	uint64_t refused;
 	uint64_t full;
@@ -54,6 +55,8 @@ int flow_exchange_put(struct flow_exchange *exchange, uint32_t slot,
  * for an active vport that shares its flows with others, as in a VRRP pair. */
 int flow_exchange_join(struct flow_exchange *exchange, uint32_t slot,
 		       const struct flow_record *record, uint64_t now_ns);
+/* Runs the queued requests. If their events have crowded the datapath's ring, it then waits up to
+ * 0.2 s for dfwd to read them. Returns 0, or a negative errno if some requests have failed. */
 int flow_exchange_flush(struct flow_exchange *exchange);
 
 struct wanted_flow {
