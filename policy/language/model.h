@@ -541,6 +541,7 @@ struct policy {
 	 * `rules_by_id` or any tier's list */
 	LIST_OF(struct rule *) implied;
 	struct tier *first;		  /* the built-in tier, which comes before all others */
+	bool has_displaced;		  /* some rule may lack its usual id, see rule_ids.c */
 	bool timed;			  /* some rule has `for`, `until` or `schedule` */
 	const struct policy_zones *zones; /* time zone callbacks; NULL before policy_set_time() */
 	int64_t now;

@@ -691,6 +691,7 @@ static void code_resolved_parts(struct model_codec *model)
 	list_for_each (tier, &policy->tiers)
 		code_closing_rule(model, *tier);
 	codec_bool(codec, policy->names_overlap);
+	codec_bool(codec, policy->has_displaced);
 	if (codec->decoding)
 		list_decoded_rules(codec, policy);
 	code_rules_by_id(codec, policy);

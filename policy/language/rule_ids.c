@@ -206,8 +206,8 @@ static void assign_free_id(struct id_registry *registry, struct rule *rule)
 }
 
 /* Gives the operator's rules their usual ids. Only then do the displaced ones get theirs, so that
- * they displace no others. */
-static void assign_operators_ids(struct id_registry *registry, const struct rule_pointers *rules)
+ * they displace no others. Returns whether there are such. */
+static bool assign_operators_ids(struct id_registry *registry, const struct rule_pointers *rules)
 {
 	struct rule_pointers displaced = {};
 
@@ -228,6 +228,7 @@ static void assign_operators_ids(struct id_registry *registry, const struct rule
 		else
 			claim_free_id(registry, *rule);
 	}
+	return displaced.nr != 0;
 }
 
 static void assign_implied_id(struct id_registry *registry, const struct rule *rule)
@@ -263,7 +264,7 @@ void assign_rule_ids(struct parser *parser)
 	for (size_t i = 0; i < nr; i++)
 		if (is_operators_rule(rules[i]))
 			*list_push(&policy->arena, &of_operator) = rules[i];
-	assign_operators_ids(&registry, &of_operator);
+	policy->has_displaced = assign_operators_ids(&registry, &of_operator);
 	list_for_each (rule, &of_operator)
 		assign_implied_id(&registry, *rule);
 
@@ -293,7 +294,7 @@ struct u64_map policy_displaced_ids(struct arena *arena, const struct policy *po
 {
 	struct u64_map ids = {};
 
-	for (size_t i = 0; i < policy->nr_rules; i++) {
+	for (size_t i = 0; policy->has_displaced && i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
 
 		if (rule->id != rule_usual_id(rule))
@@ -340,6 +341,7 @@ void policy_keep_ids(struct policy *policy, const struct u64_map *ids)
 		    !claim_wanted_id(&registry, &wanted, policy->rules[i]))
 			*list_push(&arena, &others) = policy->rules[i];
 	assign_operators_ids(&registry, &others);
+	policy->has_displaced = true;
 	qsort(policy->rules_by_id, policy->nr_rules, sizeof(struct rule *), by_rule_id);
 }
 
@@ -352,7 +354,7 @@ void policy_inherit_ids(struct policy *policy, const struct policy *previous)
 		return;
 	ids = policy_displaced_ids(&arena, previous);
 	/* A new rule may have displaced an old one, by standing before it. */
-	for (size_t i = 0; i < policy->nr_rules; i++) {
+	for (size_t i = 0; policy->has_displaced && i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i], *old;
 		const uint32_t usual_id = rule_usual_id(rule);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The names of protocols, ICMP types, actions and other values, and spelling suggestions. */
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <netinet/in.h>
@@ -329,9 +330,17 @@ const char *size_format(uint64_t bytes, char *text)
 	return text;
 }
 
+/* strspn() would build a table for each name, and a large policy has half a million. */
+static bool is_name_character(char c)
+{
+	return (isascii(c) && isalnum(c)) || c == '_' || c == '.' || c == '-';
+}
+
 bool name_valid(const char *name)
 {
-	size_t length = strspn(name, ALPHANUMERIC "_.-");
+	size_t length = 0;
 
+	while (is_name_character(name[length]))
+		length++;
 	return !name[length] && !strchr(".-", *name) && length <= MODEL_MAX_NAME;
 }

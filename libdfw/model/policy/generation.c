@@ -43,7 +43,7 @@ struct u64_map policy_starts(struct arena *arena, const struct policy *policy)
 	struct u64_map starts = {};
 	struct policy_rule rule;
 
-	for (size_t i = 0; policy_nth_rule(policy, i, &rule); i++)
+	for (size_t i = 0; policy->timed && policy_nth_rule(policy, i, &rule); i++)
 		if (rule.duration)
 			*list_push(arena, &starts) =
 				(struct u64_entry){start_key(arena, &rule), (uint64_t)rule.start};
