@@ -6,7 +6,7 @@
 
 #include "common/base/clock.h"
 #include "export/dfwctl.h"
-#include "ops/policy/revisions.h"
+#include "ops/policy/preflight.h"
 #include "common/system/tool.h"
 
 /* a result is cached for this multiple of the time that it took to measure */
@@ -59,29 +59,22 @@ struct quota_use_list dfwctl_quotas(struct arena *arena, const char *instance)
 	return uses;
 }
 
-static bool may_have_assertions(struct arena *arena, const char *instance)
-{
-	struct policy_generation active;
-	unsigned int number;
-
-	if (revisions_active(instance, &number) < 0 || !number ||
-	    revisions_read(instance, number, arena, &active) < 0)
-		return false;
-	list_for_each (file, &generation_in_force(&active)->bundle.files)
-		if (!tenant_of_file(file->name) && strstr(file->text, "assert"))
-			return true;
-	return false;
-}
-
 void dfwctl_count_assertions(struct arena *arena, const char *instance, size_t counts[NR_PROBLEMS])
 {
 	static struct cached_command status = {.name = "status"};
+	static bool has_assertions; /* by dfwd's last answer */
+	const bool dfwd_answers = !counts[PROBLEM_DFWD_DOWN] && !counts[PROBLEM_DFWD_SILENT];
+	struct policy_outline outline = {};
 	struct found_problem_list problems;
 	const json_t *json = NULL;
 
-	if (!may_have_assertions(arena, instance))
+	if (dfwd_answers)
+		outline = preflight_outline(instance, arena);
+	if (outline.generation)
+		has_assertions = outline.assertions != 0;
+	if (!has_assertions)
 		return;
-	if (!counts[PROBLEM_DFWD_DOWN] && !counts[PROBLEM_DFWD_SILENT])
+	if (dfwd_answers)
 		json = json_object_get(output_of(arena, instance, &status), "problems");
 	if (!json || record_decode(found_problem_list, json, arena, &problems) < 0) {
 		counts[PROBLEM_ASSERTION_UNPROVEN]++;

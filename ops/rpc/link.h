@@ -26,11 +26,14 @@
 
 /* ---- Notices of dfwd, which get no reply ----------------------------------------------------- */
 
+#define UNRESERVED_HELP "the active policy is known to lack the group dfw-reserved"
+
 #define DFWD_HELLO_FIELDS(F)                                                                \
 	F(string, version, OPERATOR, "the version of dfwd")                                 \
 	F(u32, generation, OPERATOR, "the active generation of the policy")                 \
 	F(u32, last, OPERATOR, "the highest generation ever")                               \
 	F(string, object, OPERATOR, "the hash that names the active policy in the cluster") \
+	F(boolean, reserves_nothing, OPERATOR, UNRESERVED_HELP)                             \
 	F(boolean, restored, OPERATOR, "dfwd holds the vports of a backup until link-recovery-end")
 RECORD_DECLARE(dfwd_hello, DFWD_HELLO_FIELDS);
 
@@ -67,7 +70,9 @@ RECORD_DECLARE(policy_to_check, POLICY_TO_CHECK_FIELDS);
 	F(optional_policy_generation, own, OPERATOR, "that generation, if it was asked for")
 RECORD_DECLARE(checked_policy, CHECKED_POLICY_FIELDS);
 
-#define FLIPPED_POLICY_FIELDS(F) F(i64, ago_us, OPERATOR, "the time since it became active")
+#define FLIPPED_POLICY_FIELDS(F)                                    \
+	F(i64, ago_us, OPERATOR, "the time since it became active") \
+	F(boolean, reserves_nothing, OPERATOR, UNRESERVED_HELP)
 RECORD_DECLARE(flipped_policy, FLIPPED_POLICY_FIELDS);
 
 /* Compiles the active policy with an update, and checks that it would not cut off access

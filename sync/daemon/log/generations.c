@@ -94,9 +94,12 @@ static void on_flipped(void *data, int status, const struct dfwd_reply *reply)
 	if (status < 0) {
 		remember_error(d, generation, reply);
 	} else {
+		const struct flipped_policy *flipped = dfwd_result(link_policy_flip, reply);
+
 		generations->enforced = *generation;
+		generations->reserves_nothing = flipped->reserves_nothing;
 		generations->flipped = generation->number;
-		generations->flipped_us = now_us() - dfwd_result(link_policy_flip, reply)->ago_us;
+		generations->flipped_us = now_us() - flipped->ago_us;
 		log_info("policy generation %u is active", generations->flipped);
 		d->group_changes.recount = true;
 	}
@@ -190,6 +193,7 @@ void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello)
 	/* A policy without a hash is from before this host joined, and its number means nothing. */
 	if (!digest_is_zero(&generations->enforced.object))
 		generations->enforced.number = hello->generation;
+	generations->reserves_nothing = hello->reserves_nothing;
 	generations->dfwd_last = hello->last;
 	generations_start(d);
 }

@@ -298,7 +298,8 @@ void vport_records_changed(struct syncd *d, struct uuid id)
 		records->due = true;
 }
 
-/* Parses the active policy if it has changed. Returns whether it has. */
+/* Parses the active policy if it has changed and may reserve something. Returns whether it has
+ * changed. */
 static bool follow_policy(struct syncd *d)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
@@ -306,21 +307,16 @@ static bool follow_policy(struct syncd *d)
 	_cleanup_arena_ struct arena arena = {};
 	const struct generation *active = &sync_manifest(d->cluster.sync)->active;
 	const struct policy_generation *stored;
-	struct policy_bundle texts = {};
-	bool reserves = false;
 
 	if (!generation_equal(active, &sync_own_info(d->cluster.sync)->active) ||
 	    digest_equal(&active->object, &records->object))
 		return false;
 	records->object = active->object;
 	policy_free(TAKE_PTR(records->policy));
+	if (d->generations.reserves_nothing && generation_equal(active, &d->generations.enforced))
+		return true;
 	stored = stored_generation(d, &arena, active);
-	if (stored)
-		texts = stored->policy.bundle;
-	list_for_each (file, &texts.files)
-		if (!tenant_of_file(file->name) && strstr(file->text, POLICY_RESERVED))
-			reserves = true;
-	if (reserves && bundle_parse_texts(&texts, &records->policy, &errors) < 0)
+	if (stored && bundle_parse_texts(&stored->policy.bundle, &records->policy, &errors) < 0)
 		log_error("cannot read which tags and addresses the policy reserves");
 	return true;
 }
