@@ -102,15 +102,24 @@ def rest_row(name, clusters, options):
     return release_row(name, own, release, "ms/s", SLOWER_LIMIT)
 
 
+def round_trip(cluster):
+    """Returns the mean times of a migration there and back. The two directions differ by a fifth,
+    so a median of single migrations would fall anywhere between them."""
+    times = []
+    for _ in range(2):
+        times.append(cluster.migrate())
+        time.sleep(0.5)  # the next one shall not pay for this one
+    return tuple(map(statistics.mean, zip(*times)))
+
+
 def migration_rows(clusters, options):
     runs = {cluster: [] for cluster in clusters}
     # Few migrations in a fixed order can differ by a tenth between two copies of one build.
-    for turn in range(4 * options.rounds + 1):
-        progress(f"migration {turn + 1}")
-        for cluster in clusters if turn % 4 < 2 else reversed(clusters):
-            runs[cluster].append(cluster.migrate())
-            time.sleep(0.5)  # the next one shall not pay for this one
-    # The first migration warms up.
+    for turn in range(3 * options.rounds + 1):
+        progress(f"round trip {turn + 1}")
+        for cluster in clusters if turn % 2 else reversed(clusters):
+            runs[cluster].append(round_trip(cluster))
+    # The first one warms up.
     release, own = (map(statistics.median, zip(*times[1:])) for times in runs.values())
     return [release_row("a migration, " + name, ms, release_ms, "ms", SLOWER_LIMIT)
             for name, ms, release_ms in zip(("prepare", "start and activate"), own, release)]
