@@ -290,7 +290,7 @@ static void check_uses_in_report(void)
 	}
 }
 
-/* The events of so many copies do not fit into the datapath's ring. */
+/* The events of so many copies do not fit into the datapath's ring at once. */
 static void test_large_migration(void)
 {
 	struct served_port *crowded = &services[0];

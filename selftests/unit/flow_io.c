@@ -2,6 +2,8 @@
 /* Tests the conversion of flows to the records that hosts exchange, and back. */
 #include <errno.h>
 
+#include <bpf/bpf.h>
+
 #include "selftests/unit/check.h"
 #include "sync/daemon/flows/flow_io.h"
 
@@ -188,9 +190,63 @@ static void spoil_incarnation(struct flow_record *record)
 	record->incarnation = FLOW_INCARNATION_MAX + 1ULL;
 }
 
+/* ---- A backlog of events --------------------------------------------------------------------- */
+
+static int backlog_pauses; /* dfwd has caught up after so many more pauses */
+static int nr_pauses;
+
+int __wrap_bpf_prog_test_run_opts(int program, struct bpf_test_run_opts *options);
+int __wrap_bpf_prog_test_run_opts(int program __attribute__((unused)),
+				  struct bpf_test_run_opts *options)
+{
+	options->retval = backlog_pauses > 0 ? DFW_EXCHANGE_BACKLOG : 0;
+	return 0;
+}
+
+int __wrap_usleep(useconds_t us);
+int __wrap_usleep(useconds_t us __attribute__((unused)))
+{
+	nr_pauses++;
+	backlog_pauses--;
+	return 0;
+}
+
+/* Runs a batch of one request, and returns how often that has paused. */
+static int pauses_of_batch(struct flow_exchange *exchange, int backlog)
+{
+	const struct flow_record end = {.key = key, .flags = FLOW_GONE};
+
+	backlog_pauses = backlog;
+	nr_pauses = 0;
+	CHECK_EQ(flow_exchange_put(exchange, 0, &end, NOW_NS), 0);
+	CHECK_EQ(flow_exchange_flush(exchange), 0);
+	return nr_pauses;
+}
+
+static void test_backlog(void)
+{
+	const int stalled = 1000000;
+	struct dfw_exchange cell = {};
+	struct flow_exchange exchange = {.cells = &cell};
+
+	TEST("a batch waits until dfwd has read the events")
+	{
+		CHECK_EQ(pauses_of_batch(&exchange, 0), 0);
+		CHECK_EQ(pauses_of_batch(&exchange, 3), 3);
+	}
+	TEST("a stalled dfwd holds up only one batch, until it has caught up")
+	{
+		CHECK(pauses_of_batch(&exchange, stalled) < stalled);
+		CHECK_EQ(pauses_of_batch(&exchange, stalled), 0);
+		CHECK_EQ(pauses_of_batch(&exchange, 0), 0);
+		CHECK_EQ(pauses_of_batch(&exchange, 3), 3);
+	}
+}
+
 int main(void)
 {
 	test_there_and_back();
+	test_backlog();
 	test_known_address();
 	TEST("a record that no datapath would write is refused")
 	{
