@@ -105,7 +105,7 @@ int host_exchange(uint32_t slot, uint32_t nr)
 	context_t skb = {.bytes = (__u8 *)&request, .len = sizeof(request)};
 
 	host_current = &skb;
-	return dfw_exchange(&skb);
+	return (int)((uint32_t)dfw_exchange(&skb) & ~DFW_EXCHANGE_BACKLOG);
 }
 
 void host_exhaust_common_tombstones(bool exhausted)
