@@ -2,14 +2,13 @@
 /* The inside of a sandbox: gives up all privileges, and then runs the jobs of its parent.
  *
  * A job is the function that handles one request. */
-#include <limits.h>
-#include <malloc.h>
-#include <sys/mman.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <linux/futex.h>
+#include <malloc.h>
 #include <signal.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 

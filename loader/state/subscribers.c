@@ -380,7 +380,7 @@ static void close_all(void *events)
 }
 
 const struct listener listener_subscribers = {
-	.types = WATCHED | EXPORTED,
+	.types = WATCHED | EXPORTED, /* NOLINT(misc-redundant-expression): the sets overlap */
 	.open = open_all,
 	.wants = wanted_types,
 	.take = take_all,

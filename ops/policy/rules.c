@@ -496,7 +496,7 @@ static void put_defaults_last(struct arena *arena, struct active_rule_list *rule
 	list_for_each (rule, rules)
 		if (!rule->is_default)
 			*list_push(arena, &ordered) = *rule;
-	for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++)
+	for (uint32_t direction = 0; direction < DFW_DIRECTIONS; direction++)
 		list_for_each (rule, rules)
 			if (rule->is_default && rule->direction == direction)
 				*list_push(arena, &ordered) = *rule;

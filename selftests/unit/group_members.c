@@ -167,8 +167,10 @@ static void test_packed(void)
 			CHECK(prefix_list_sort(&some) == 0 && seeks_alike(&packed, &plain, &some));
 			prefix_list_change(&plain, &some, in);
 			packed_list_change(&packed, &some, in);
-			packed_for_each (item, &packed)
-				CHECK(at < plain.nr && same_item(item, &plain.items[at++]));
+			packed_for_each (item, &packed) {
+				CHECK(at < plain.nr && same_item(item, &plain.items[at]));
+				at++;
+			}
 			CHECK(at == plain.nr && packed.nr == plain.nr);
 		}
 	}

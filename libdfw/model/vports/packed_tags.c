@@ -226,7 +226,7 @@ static size_t record_entry_bytes(const struct vport_spec *spec)
 
 	if (bytes < 0)
 		return VPORT_ENTRY_MAX;
-	return (size_t)(bytes + 2 * (bytes / UINT8_MAX + 1));
+	return (size_t)bytes + 2 * ((size_t)bytes / UINT8_MAX + 1);
 }
 
 /* Returns the most bytes of the vport's entry without its tags. */
