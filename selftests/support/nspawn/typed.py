@@ -36,7 +36,7 @@ DOCS = Path(__file__).resolve().parents[3] / "docs"
 PROMPT = re.compile(r"(\w*)[#$] (.*)")
 # A block that starts like this is a policy, a configuration or output. Any other holds commands.
 DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|name,|"
-                  r"[\w-]+: |\[\w|\{\"|[A-Z]{4,} ")
+                  r"[\w-]+: |\[\w|\{\"|[A-Z]{4,} |VERDICT=|PUT /|module\(")
 # These pages describe the implementation, and their blocks are diagrams and formats.
 INTERNALS = ("ARCHITECTURE.md", "design.md", "extending.md", "sync-design.md")
 TOUR = "tour.md"  # netns/readme.sh types all its commands
@@ -65,13 +65,18 @@ def section(path, heading):
     return blocks
 
 
+def continues(command):
+    """Whether the shell would ask for a further line."""
+    return command.endswith(("|", "\\", ",")) or command.count("'") % 2 == 1
+
+
 def talks(lines):
     """[command, output or None] of each command of a block."""
     prompted = PROMPT.fullmatch(lines[0])
     found = []
     for line in lines:
         prompt = PROMPT.fullmatch(line)
-        if found and found[-1][0].endswith(("|", "\\", ",")) and not found[-1][1]:
+        if found and continues(found[-1][0]) and not found[-1][1]:
             found[-1][0] += "\n" + line
         elif prompt:
             found.append([prompt[2], []])
