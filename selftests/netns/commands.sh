@@ -233,6 +233,7 @@ changes() {
     until_true 20 settled
     [[ $CTL == ctl_on || $* == *--dry-run* || $(tail -n 1 got) != *" 0" ]] ||
         grep -qE '(:|vport [^ ]+) unchanged|"changed": false' got ||
+        { [[ $* == "vm forget"* ]] && grep -qE '^no earlier settings|^\[\]$' got; } ||
         (($(by_user | jq length) > before)) ||
         DIFFERENCES+=$'\n'"# the audit log lacks the user of: $*"
 }
