@@ -424,13 +424,6 @@ int policies_vports(struct realised *realised, const struct policy *policy,
 	return r;
 }
 
-bool policies_reserve_nothing(const struct policies *policies)
-{
-	const struct policy *policy = policies->realised->policy;
-
-	return policy && !policy_group(policy, POLICY_RESERVED);
-}
-
 bool policies_enforced(const struct policies *policies)
 {
 	if (!policies->realised->policy || realised_lags(policies->realised) ||

@@ -66,9 +66,6 @@ int policies_vports(struct realised *realised, const struct policy *policy,
  * policy_admit(). If there are none, the caller's own compile is that check. The selection of
  * active rules is unchanged. */
 int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors);
-/* Whether the active policy is known to lack the group POLICY_RESERVED. dfwsyncd then need not
- * parse it. */
-bool policies_reserve_nothing(const struct policies *policies);
 /* Whether every vport enforces the active generation. */
 bool policies_enforced(const struct policies *policies);
 

@@ -120,7 +120,6 @@ static void tell_hello(struct dfwd *d)
 		.generation = d->realised.revision.generation,
 		.last = d->policies.store.last,
 		.object = d->realised.policy_object,
-		.reserves_nothing = policies_reserve_nothing(&d->policies),
 		.restored = d->vports.restored != NULL,
 	};
 	/* Replication needs the ring of flow changes with its counters of losses, the program that

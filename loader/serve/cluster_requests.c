@@ -59,7 +59,7 @@ static int flip_policy(const struct dfwd_request *request, struct arena *arena,
 
 	(void)arena;
 	result->ago_us = (int64_t)(monotonic_ns() - d->realised.active_since_ns) / 1000;
-	result->reserves_nothing = policies_reserve_nothing(&d->policies);
+	result->reserves_nothing = r == 0 && !policy_group(d->realised.policy, POLICY_RESERVED);
 	return r;
 }
 DFWD_SERVES(link_policy_flip, flip_policy);

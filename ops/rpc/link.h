@@ -26,14 +26,11 @@
 
 /* ---- Notices of dfwd, which get no reply ----------------------------------------------------- */
 
-#define UNRESERVED_HELP "the active policy is known to lack the group dfw-reserved"
-
 #define DFWD_HELLO_FIELDS(F)                                                                \
 	F(string, version, OPERATOR, "the version of dfwd")                                 \
 	F(u32, generation, OPERATOR, "the active generation of the policy")                 \
 	F(u32, last, OPERATOR, "the highest generation ever")                               \
 	F(string, object, OPERATOR, "the hash that names the active policy in the cluster") \
-	F(boolean, reserves_nothing, OPERATOR, UNRESERVED_HELP)                             \
 	F(boolean, restored, OPERATOR, "dfwd holds the vports of a backup until link-recovery-end")
 RECORD_DECLARE(dfwd_hello, DFWD_HELLO_FIELDS);
 
@@ -72,7 +69,7 @@ RECORD_DECLARE(checked_policy, CHECKED_POLICY_FIELDS);
 
 #define FLIPPED_POLICY_FIELDS(F)                                    \
 	F(i64, ago_us, OPERATOR, "the time since it became active") \
-	F(boolean, reserves_nothing, OPERATOR, UNRESERVED_HELP)
+	F(boolean, reserves_nothing, OPERATOR, "it lacks the group dfw-reserved")
 RECORD_DECLARE(flipped_policy, FLIPPED_POLICY_FIELDS);
 
 /* Compiles the active policy with an update, and checks that it would not cut off access

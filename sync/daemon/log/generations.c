@@ -193,7 +193,7 @@ void generations_on_hello(struct syncd *d, const struct dfwd_hello *hello)
 	/* A policy without a hash is from before this host joined, and its number means nothing. */
 	if (!digest_is_zero(&generations->enforced.object))
 		generations->enforced.number = hello->generation;
-	generations->reserves_nothing = hello->reserves_nothing;
+	generations->reserves_nothing = false;
 	generations->dfwd_last = hello->last;
 	generations_start(d);
 }

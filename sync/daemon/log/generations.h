@@ -35,7 +35,7 @@ struct generations {
 	uint32_t flipped; /* the last generation flipped since this start, and when */
 	int64_t flipped_us;
 	struct generation enforced; /* by dfwd; number 0: its policy is not from a cluster */
-	bool reserves_nothing;	    /* dfwd has found no group POLICY_RESERVED in `enforced` */
+	bool reserves_nothing;	    /* by dfwd's reply to the flip to `enforced` */
 	uint32_t dfwd_last;	    /* the highest number that dfwd had seen when it connected */
 	struct generation written;  /* the last generation that this host has published */
 	struct apply *applies;

@@ -318,6 +318,8 @@ static bool follow_policy(struct syncd *d)
 	stored = stored_generation(d, &arena, active);
 	if (stored && bundle_parse_texts(&stored->policy.bundle, &records->policy, &errors) < 0)
 		log_error("cannot read which tags and addresses the policy reserves");
+	if (records->policy && !policy_group(records->policy, POLICY_RESERVED))
+		policy_free(TAKE_PTR(records->policy));
 	return true;
 }
 
