@@ -44,8 +44,12 @@ readme "See it work"
 
 must "clients that try forbidden connections" operating_network
 given "a blocklist" 'echo "192.0.2.0/24 ; SBL1" >drop.txt'
-for name in how-to/{troubleshoot,inspect-traffic,change-policy,test-policy,block,monitor-mode} \
-    how-to/incident \
+for name in how-to/{troubleshoot,inspect-traffic,change-policy,test-policy}; do
+    page "$name"
+done
+given "a group for a country" 'dfwctl policy show >active.dfw
+    echo "group unwanted { }" >>active.dfw; dfwctl policy apply active.dfw'
+for name in how-to/{block,monitor-mode,incident} \
     concepts/restarts reference/pinned-maps how-to/{export,back-up,suggest-policy}; do
     page "$name"
 done
