@@ -42,8 +42,6 @@ found_on() { types "Query the cluster" && grep -q "web1@a .* db1@$1" "$TMP/out";
 migrates() {
     # The idle connections open in one burst, which the exporter may not keep up with.
     check_quickly || declares '^warning: b: dfw.* came faster than they were read$'
-    # They also leave in one burst. docs/limits.md has that loss.
-    check_quickly || declares '^warning: b: dfw-export: [0-9]* events were missed'
     found_on b && guest_migrate db1 c && until_true 60 found_on c
 }
 ONLY_ANSWERS=db1 CROWDED=db1 scenario \
