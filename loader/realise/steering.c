@@ -420,6 +420,14 @@ uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, con
 
 /* ---- State ----------------------------------------------------------------------------------- */
 
+/* The last answers decide, so an inspector that misses its probes is still known to drop. A full
+ * one takes no new flow, with or without a handshake. */
+static bool drops_midstream(const struct dfw_steered_device *device)
+{
+	return device->answered_ns > device->midstream_ns + DFW_PROBE_TIMEOUT_NS &&
+	       device->refused_syns <= DFW_MAX_REFUSED_SYNS;
+}
+
 static struct steering_status inspector_status(const struct steering *steering, const char *name,
 					       const struct steering_target *target)
 {
@@ -438,9 +446,8 @@ static struct steering_status inspector_status(const struct steering *steering, 
 		else if (dfw_inspector_is_full(&device, monotonic_ns()))
 			status.fault = "it takes no new flows: its memory is full, or it drops the "
 				       "probes from 192.0.2.1";
-		else if (direction == DFW_IN)
-			status.drops_midstream =
-				device.answered_ns > device.midstream_ns + DFW_PROBE_TIMEOUT_NS;
+		if (direction == DFW_IN)
+			status.drops_midstream = drops_midstream(&device);
 		status.sent += device.sent;
 		status.returned += device.returned;
 		status.lost += device.lost;
@@ -507,7 +514,7 @@ static int check_inspector(const struct steering *steering, const struct rule *r
 	if (status.fault && !rule->fail_open)
 		return fail(-EHOSTUNREACH, "vport %s: rule %s/%s needs the inspector %s here: %s",
 			    vport, rule->tier->name, rule->name, rule->inspector, status.fault);
-	if (!status.fault && status.drops_midstream)
+	if (status.drops_midstream)
 		return fail(-EHOSTUNREACH,
 			    "vport %s: the inspector %s here would drop its open connections: set "
 			    "`stream.midstream: true` in Suricata",

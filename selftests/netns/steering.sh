@@ -240,6 +240,17 @@ strict() {
         grep -q "drops connections whose start" "$TMP/out"
 }
 it "...and so is one whose inspector needs handshakes, which doctor finds" strict
+# silently COMMAND..: runs it while host b's inspector misses its probes, and the rule fails open
+silently() {
+    local status=0
+    steers inspect ips fail open && kill -STOP "${INSPECTORS[b]}" &&
+        has_problem b inspector-down && "$@" || status=1
+    kill -CONT "${INSPECTORS[b]}" && steers inspect ips && return "$status"
+}
+it "...also while it misses its probes" silently refuses_to_move "stream.midstream"
+is_admitted() { runs a migrate prepare vm1 --to b && runs a migrate rollback vm1; }
+lenient() { inspector_on b && is_green b && silently is_admitted; }
+it "with fail open, any other inspector may be down at the target" lenient
 is_active() {
     ctl_on "$1" -j vport list | jq -e "any(.name == \"vm1\" and .host == \"$1\" and (.held | not))"
 }
