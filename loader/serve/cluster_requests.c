@@ -169,7 +169,7 @@ static int release_vport(const struct dfwd_request *request, struct arena *arena
 	if (r < 0 || !vports_find_uuid_text(&d->vports, arguments->uuid))
 		return r;
 	filter.vport = vport->spec->name;
-	return dfwd_kill_flows(&d->vports, &filter, &killed);
+	return dfwd_kill_flows(&d->events, &filter, &killed);
 }
 DFWD_SERVES(link_vport_release, release_vport);
 

@@ -4,11 +4,12 @@
 
 #include "ops/flows/flows.h"
 
-struct vports;
+struct events;
 
 /* Forcibly ends the flows that match the filter in `arguments`. The next packet of such a flow is
- * treated as the first of a new one. Counts the ended flows in *kills. Returns 0 or fail(). */
-int dfwd_kill_flows(const struct vports *vports, const struct filter_arguments *arguments,
+ * treated as the first of a new one. Counts the ended flows in *kills, and delivers their events.
+ * Returns 0 or fail(). */
+int dfwd_kill_flows(struct events *events, const struct filter_arguments *arguments,
 		    struct killed_flows *kills);
 
 #endif
