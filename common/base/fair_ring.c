@@ -10,11 +10,11 @@
 
 /* The positions of one owner, the oldest first. */
 struct position_queue {
-	uint16_t first, last, nr;
+	uint32_t first, last, nr;
 };
 
 struct fair_ring {
-	uint16_t *next; /* for each position, the following one in the same queue */
+	uint32_t *next; /* for each position, the following one in the same queue */
 	uint32_t nr_owners;
 	uint32_t nr_taken;
 	struct position_queue *longest;
@@ -22,7 +22,7 @@ struct fair_ring {
 	struct position_queue of_owner[];
 };
 
-struct fair_ring *fair_ring_new(uint16_t nr_positions, uint32_t nr_owners)
+struct fair_ring *fair_ring_new(uint32_t nr_positions, uint32_t nr_owners)
 {
 	struct fair_ring *ring =
 		must_have(calloc(1, sizeof(*ring) + nr_owners * sizeof(*ring->of_owner)));
@@ -40,7 +40,7 @@ void fair_ring_free(struct fair_ring *ring)
 	free(ring);
 }
 
-void fair_ring_put(struct fair_ring *ring, uint16_t position, uint32_t owner)
+void fair_ring_put(struct fair_ring *ring, uint32_t position, uint32_t owner)
 {
 	const bool is_used = owner != FAIR_RING_UNUSED;
 	struct position_queue *queue = is_used ? &ring->of_owner[owner] : &ring->unused;
@@ -64,13 +64,28 @@ static struct position_queue *longest_queue(struct fair_ring *ring)
 	return ring->longest;
 }
 
-uint16_t fair_ring_take(struct fair_ring *ring, uint32_t owner)
+static uint32_t move_oldest(struct fair_ring *ring, struct position_queue *queue, uint32_t owner)
 {
-	struct position_queue *queue = ring->unused.nr ? &ring->unused : longest_queue(ring);
-	const uint16_t position = queue->first;
+	const uint32_t position = queue->first;
 
 	queue->first = ring->next[position];
 	queue->nr--;
 	fair_ring_put(ring, position, owner);
 	return position;
+}
+
+uint32_t fair_ring_take(struct fair_ring *ring, uint32_t owner)
+{
+	return move_oldest(ring, ring->unused.nr ? &ring->unused : longest_queue(ring), owner);
+}
+
+bool fair_ring_oldest(const struct fair_ring *ring, uint32_t owner, uint32_t *position)
+{
+	*position = ring->of_owner[owner].first;
+	return ring->of_owner[owner].nr > 0;
+}
+
+void fair_ring_release(struct fair_ring *ring, uint32_t owner)
+{
+	move_oldest(ring, &ring->of_owner[owner], FAIR_RING_UNUSED);
 }

@@ -5,6 +5,7 @@
 /* Assigns the positions of a fixed array of records that several owners share. Once all are used,
  * the owner with the most records loses its oldest one, so a flood displaces only its own. */
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -14,12 +15,16 @@ struct fair_ring;
 
 /* Returns a ring for so many positions and owners, both numbered from 0. The caller must then put
  * each position into it once. */
-struct fair_ring *fair_ring_new(uint16_t nr_positions, uint32_t nr_owners);
+struct fair_ring *fair_ring_new(uint32_t nr_positions, uint32_t nr_owners);
 /* Accepts NULL. */
 void fair_ring_free(struct fair_ring *ring);
 /* Makes the position the owner's newest one. */
-void fair_ring_put(struct fair_ring *ring, uint16_t position, uint32_t owner);
+void fair_ring_put(struct fair_ring *ring, uint32_t position, uint32_t owner);
 /* Returns the position for the owner's next record, which replaces the one that is there. */
-uint16_t fair_ring_take(struct fair_ring *ring, uint32_t owner);
+uint32_t fair_ring_take(struct fair_ring *ring, uint32_t owner);
+/* Finds the owner's oldest position. Returns false if it has none. */
+bool fair_ring_oldest(const struct fair_ring *ring, uint32_t owner, uint32_t *position);
+/* Frees the owner's oldest position. The owner must have one. */
+void fair_ring_release(struct fair_ring *ring, uint32_t owner);
 
 #endif

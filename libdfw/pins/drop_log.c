@@ -199,7 +199,7 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 		  const char *name, const struct dfw_packet_event *packet, bool harmless)
 {
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
-	const uint16_t position =
+	const uint32_t position =
 		fair_ring_take(log->positions, owner_of(&packet->event, harmless));
 	struct drop_record *record = &log->file->records[position];
 	const size_t bytes = name ? strlen(name) : 0;

@@ -173,6 +173,8 @@ RECORD_DECLARE(event_record, EVENT_RECORD_FIELDS);
 
 /* The events of exports.sock have higher numbers, so that a subscriber's position is never 0. */
 #define EXPORTS_FIRST_SEQUENCE 1
+/* An answer to a poll has at most so many events. If it has, another poll may get more. */
+#define EVENT_BACKLOG_MAX 8192
 
 /* A request for the events that dfwd keeps, from another host or a subscriber, and its answer. */
 #define EVENT_POLL_FIELDS(F)                                                             \
@@ -186,7 +188,7 @@ RECORD_DECLARE(event_poll, EVENT_POLL_FIELDS);
 	F(string, id, VIEWER,                                                                  \
 	  "names this backlog; it changes when dfwd restarts, or when nobody has polled for a" \
 	  " while")                                                                            \
-	F(u64, last, VIEWER, "the number of the newest event")                                 \
+	F(u64, last, VIEWER, "the number of the newest event that this answer covers")         \
 	F(u64, missed, VIEWER, "the events since the previous poll that are no longer kept")   \
 	F(string_list, events, VIEWER, "the published messages, each with its topic")
 RECORD_DECLARE(event_backlog, EVENT_BACKLOG_FIELDS);

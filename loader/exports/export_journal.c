@@ -24,6 +24,14 @@ struct journal_record {
 	struct reported_flow change;
 };
 
+void export_state_keep(struct export_state *state, uint64_t sequence, uint32_t slot,
+		       const char *text)
+{
+	if (!state->kept)
+		state->kept = kept_events_new(EXPORTS_BURST);
+	kept_events_add(state->kept, sequence, slot, text);
+}
+
 static bool read_journal_record(FILE *in, struct journal_record *record, char text[EVENT_TEXT_LEN])
 {
 	if (fread(record, sizeof(*record), 1, in) != 1 || record->format != JOURNAL_FORMAT ||
@@ -51,9 +59,7 @@ void export_journal_read(const struct export_journal *journal, struct export_sta
 		if (!text[0])
 			continue;
 		last_event = record.sequence;
-		if (!state->kept)
-			state->kept = kept_events_new();
-		kept_events_add(state->kept, record.sequence, record.slot, text);
+		export_state_keep(state, record.sequence, record.slot, text);
 	}
 	fclose(in);
 }

@@ -13,6 +13,10 @@
 #include "loader/state/kept_events.h"
 #include "loader/exports/reported_flows.h"
 
+/* A round, or a vport that leaves, makes a record of each flow at once, far faster than an exporter
+ * reads. So many events are kept for it: twice the default `max-flows`. */
+#define EXPORTS_BURST 131072
+
 struct export_state {
 	uint64_t sequence; /* the number of the last event */
 	uint64_t begin_ns; /* since when events are recorded, CLOCK_MONOTONIC; 0: they are not */
@@ -26,6 +30,9 @@ struct export_journal {
 	size_t appended_bytes, rewritten_bytes;
 };
 
+/* Adds an event to the kept ones, see kept_events_add(). */
+void export_state_keep(struct export_state *state, uint64_t sequence, uint32_t slot,
+		       const char *text);
 /* Adds the file's content to an empty state. Stops at a record that is incomplete or invalid. */
 void export_journal_read(const struct export_journal *journal, struct export_state *state);
 /* Replaces the file by the state. Returns 0 or a negative errno. */

@@ -77,7 +77,7 @@ static void send_text(const struct publisher *publisher, const char *text, size_
 static void publish_text(struct publisher *publisher, uint32_t slot, const char *text, size_t bytes)
 {
 	if (!publisher->kept)
-		publisher->kept = kept_events_new();
+		publisher->kept = kept_events_new(0);
 	kept_events_add(publisher->kept, publisher->sequence, slot, text);
 	send_text(publisher, text, bytes);
 }
@@ -159,9 +159,7 @@ static void export_event(struct event_view view, const struct reported_flow *cha
 	view.sequence = ++state->sequence;
 	bytes = event_json(&view, text);
 	export_journal_append(&exports.journal, state, change, view.event->slot, text);
-	if (!state->kept)
-		state->kept = kept_events_new();
-	kept_events_add(state->kept, view.sequence, view.event->slot, text);
+	export_state_keep(state, view.sequence, view.event->slot, text);
 	send_text(&exports.publisher, text, bytes);
 }
 
@@ -284,6 +282,8 @@ static void tick_subscribers(void *part)
 	if (!hears_all())
 		kept_events_free(TAKE_PTR(all.kept));
 	follow_exporters(events->instance);
+	if (exports.state.kept)
+		kept_events_tick(exports.state.kept);
 	if (flow_rounds_tick(events))
 		reported_flows_end_round(&exports.state.flows);
 	if (exports.state.begin_ns && export_journal_needs_rewrite(&exports.journal))
@@ -295,16 +295,20 @@ static struct event_backlog read_backlog(const struct publisher *publisher, stru
 {
 	struct event_backlog result = {.id = arena_printf(arena, "%08x", backlog.id),
 				       .last = publisher->sequence};
-	struct string_list messages = {};
+	struct kept_event_list events = {};
 
 	if (since >= publisher->sequence)
 		return result;
 	if (publisher->kept)
-		messages = kept_events_after(publisher->kept, arena, since);
-	result.missed = publisher->sequence - since - messages.nr;
-	list_for_each (message, &messages)
-		if (!topics[0] || strchr(topics, (*message)[0]))
-			*list_push(arena, &result.events) = *message;
+		events = kept_events_list(publisher->kept, arena, since);
+	if (events.nr > EVENT_BACKLOG_MAX) {
+		events.nr = EVENT_BACKLOG_MAX;
+		result.last = events.items[events.nr - 1].sequence;
+	}
+	result.missed = result.last - since - events.nr;
+	list_for_each (event, &events)
+		if (!topics[0] || strchr(topics, event->message[0]))
+			*list_push(arena, &result.events) = arena_strdup(arena, event->message);
 	return result;
 }
 

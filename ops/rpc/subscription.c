@@ -75,16 +75,22 @@ void subscription_close(struct subscription *subscription)
 	subscription->nn = -1;
 }
 
-/* Asks dfwd for all events after the last delivered one. Returns false if it has none. */
+/* Asks dfwd for the events after the last delivered one. Returns false if the caller may go on with
+ * the socket's. If dfwd does not answer, exports.sock is closed: the next dfwd has the events. */
 static bool fetch_backlog(struct subscription *subscription, struct arena *arena,
 			  struct received_events *events)
 {
 	struct event_backlog backlog;
 
-	if (!ask_for_backlog(subscription, arena, subscription->delivered, &backlog) ||
-	    backlog.last <= subscription->delivered)
+	if (!ask_for_backlog(subscription, arena, subscription->delivered, &backlog)) {
+		if (subscription->exports)
+			subscription_close(subscription);
+		return subscription->exports;
+	}
+	if (backlog.last <= subscription->delivered)
 		return false;
 	subscription->delivered = backlog.last;
+	subscription->is_behind = subscription->exports && backlog.events.nr == EVENT_BACKLOG_MAX;
 	*events = (struct received_events){backlog.events, backlog.missed};
 	return true;
 }
@@ -114,9 +120,10 @@ static void take_published(struct subscription *subscription, struct arena *aren
 	if (subscription->delivered && !dfwd_has_restarted) {
 		if (sequence <= subscription->delivered)
 			return;
-		events->missed = sequence - subscription->delivered - 1;
-		if (events->missed && fetch_backlog(subscription, arena, events))
+		if (sequence > subscription->delivered + 1 &&
+		    fetch_backlog(subscription, arena, events))
 			return;
+		events->missed = sequence - subscription->delivered - 1;
 	}
 	subscription->delivered = sequence;
 	*list_push(arena, &events->messages) = message;
@@ -164,7 +171,7 @@ int subscription_receive(struct subscription *subscription, struct arena *arena,
 		if (fetch_backlog(subscription, arena, events))
 			return 0;
 	}
-	while (events->messages.nr == 0) {
+	while (events->messages.nr == 0 && subscription->nn >= 0) {
 		char *message = NULL;
 		const int bytes =
 			nn_recv(subscription->nn, &message, NN_MSG, wait ? 0 : NN_DONTWAIT);

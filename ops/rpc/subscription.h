@@ -19,7 +19,7 @@ struct subscription {
 
 	uint64_t received;    /* the sequence number of the socket's last event; 0: none */
 	uint64_t delivered;   /* the same for the last event that the caller has got */
-	bool is_behind;	      /* exports.sock was just opened, and the backlog is not fetched yet */
+	bool is_behind;	      /* dfwd's backlog may have events that the socket will not bring */
 	uint64_t nr_in_burst; /* events since the socket was last idle */
 };
 

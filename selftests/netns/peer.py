@@ -6,6 +6,7 @@ peer.py echo PORT               TCP and UDP server, both families, many connecti
 peer.py talk ADDRESS PORT       one TCP connection; a line for each round trip, until it ends
 peer.py talk ADDRESS PORT A B   the same, with DSCP A in its SYN and DSCP B later
 peer.py udp ADDRESS PORT N [S]  N datagrams, the number of answers; waits S seconds for each, or 30
+peer.py spread ADDRESS PORT N   N UDP flows from the ports 10000 and up, with two round trips each
 peer.py many ADDRESS PORT N     opens N connections, holds them, says how many, until killed
 peer.py hold ADDRESS PORT N     the same; at each SIGUSR1 it says how many still echo: "alive N"
 peer.py pulse PORT              UDP: sends 50 datagrams a second for ever to the first that asks
@@ -76,6 +77,11 @@ def udp(address, port, n, seconds=30):
         try: s.send(b"%d" % i); s.recv(100); got += 1
         except OSError: pass
     print(got)
+def spread(address, port, n):
+    for source in range(10000, 10000 + int(n)):
+        with socket.socket(family(address), socket.SOCK_DGRAM) as s:
+            s.settimeout(30); s.bind(("", source)); s.connect((address, int(port)))
+            for _ in range(2): s.send(b"x"); s.recv(100)
 def many(address, port, n):
     held = []
     for _ in range(int(n)):

@@ -37,29 +37,58 @@ static void test_audit(void)
 	}
 }
 
+static size_t nr_kept_of(const struct kept_events *kept, uint32_t slot)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct kept_event_list events = kept_events_list(kept, &arena, 0);
+	size_t nr = 0;
+
+	list_for_each (event, &events)
+		nr += event->slot == slot;
+	return nr;
+}
+
 static void test_events(void)
 {
 	TEST("the kept events include all of a quiet vport, and the newest of a flood, in order")
 	{
 		_cleanup_arena_ struct arena arena = {};
-		struct kept_events *kept = kept_events_new();
+		struct kept_events *kept = kept_events_new(0);
 		int previous = 0, nr_quiet = 0;
-		struct string_list messages;
+		struct kept_event_list events;
 
 		for (int i = 1; i <= 20000; i++)
 			kept_events_add(kept, (uint64_t)i, i % 20 ? 7 : 8,
 					arena_printf(&arena, "%d", i));
-		messages = kept_events_after(kept, &arena, 0);
-		list_for_each (message, &messages) {
-			const int number = (int)strtol(*message, NULL, 10);
+		events = kept_events_list(kept, &arena, 0);
+		list_for_each (event, &events) {
+			const int number = (int)strtol(event->message, NULL, 10);
 
 			CHECK(number > previous);
 			previous = number;
 			if (number % 20 == 0)
 				nr_quiet++;
 		}
-		CHECK(nr_quiet == 1000 && messages.nr == 2 * KEPT_EVENTS);
-		CHECK(kept_events_after(kept, &arena, 20000 - KEPT_EVENTS).nr == KEPT_EVENTS);
+		CHECK(nr_quiet == 1000 && events.nr == 2 * KEPT_EVENTS);
+		CHECK_EQ(kept_events_list(kept, &arena, 20000 - KEPT_EVENTS).nr, KEPT_EVENTS);
+		kept_events_free(kept);
+	}
+	TEST("a vport's burst stays for KEPT_SECONDS, also beside another's flood")
+	{
+		struct kept_events *kept = kept_events_new(70000);
+
+		for (uint64_t i = 1; i <= 200000; i++)
+			kept_events_add(kept, i, i <= 30000 ? 8 : 7, "");
+		for (int i = 0; i < KEPT_SECONDS; i++)
+			kept_events_tick(kept);
+		CHECK_EQ(nr_kept_of(kept, 8), 30000);
+		CHECK_EQ(nr_kept_of(kept, 7), 40000 + KEPT_EVENTS);
+		kept_events_tick(kept);
+		CHECK(nr_kept_of(kept, 8) >= KEPT_EVENTS / 2 - 64);
+		CHECK_EQ(nr_kept_of(kept, 7) + nr_kept_of(kept, 8), 2 * KEPT_EVENTS);
+		for (uint64_t i = 200001; i <= 270000; i++)
+			kept_events_add(kept, i, 9, "");
+		CHECK_EQ(nr_kept_of(kept, 9), 70000);
 		kept_events_free(kept);
 	}
 }
