@@ -554,9 +554,15 @@ static void write_soon(struct flow_log *log)
 	log->write_ns = MIN(log->write_ns, MAX(monotonic_ns(), log->job_ns + (uint64_t)SECOND_NS));
 }
 
+/* Scans have skipped the vport so far, and its first flows may be older than the last one. So
+ * another scan precedes the write, or the next dfwd would take them for logged. */
 static void on_vport_arrives(void *part, const struct vport *vport __attribute__((unused)))
 {
-	write_soon(part);
+	struct flow_log *log = part;
+
+	if (!log->scanning)
+		log->scan_ns = 0;
+	write_soon(log);
 }
 
 static void on_vport_leaves(void *part, const struct vport *vport)

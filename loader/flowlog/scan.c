@@ -31,9 +31,6 @@ struct scanned_vport {
 	const struct vport *vport;
 	uint64_t made_ns;
 	uint64_t since_ns; /* flows that began before this time are logged already */
-	/* An earlier dfwd has counted none of its flows until this time, perhaps since it was
-	 * arriving. The time of the arrival is lost with that dfwd. */
-	uint64_t uncounted_ns;
 	bool has_counters;
 	bool rests;		/* it had no device at the last scan, and no new packets */
 	uint32_t devices;	/* vport->devices at the last scan, to notice a new device */
@@ -77,7 +74,7 @@ static bool has_begun_here(const struct vport_scan *vport_scan, const struct dfw
 		return false;
 	if (resyncs && flow->start == DFW_START_SEEN)
 		return false;
-	if (created_ns > (int64_t)MAX(vport->arrived_ns, scanned->uncounted_ns))
+	if (created_ns > (int64_t)vport->arrived_ns)
 		return true;
 	return !resyncs && flow->generation && vport_scan->counted < vport_scan->due;
 }
@@ -342,10 +339,6 @@ static struct scanned_vport *scanned_of(struct scan *scan, uint32_t slot)
 		return scanned;
 	if (!vport->made_ns)
 		scanned->begun = mark->begun;
-	if (!vport->made_ns && !mark->begun) {
-		scanned->uncounted_ns = scan->since_ns;
-		scanned->since_ns = 0;
-	}
 	scanned->flows = mark->flows;
 	mark->flows = (struct logged_flows){};
 	return scanned;

@@ -128,7 +128,7 @@ static bool is_attached(void)
 		       json_object_get(arena_take_json(&arena, json_within(printed)), "attached"));
 }
 
-static void migrate_with_late_activation(void)
+static void move_device(void)
 {
 	CHECK(say(until(ready_to_leave)));
 	talk();
@@ -136,6 +136,11 @@ static void migrate_with_late_activation(void)
 	unplug();
 	plug_in_at_next_host();
 	CHECK(until(is_attached));
+}
+
+static void migrate_with_late_activation(void)
+{
+	move_device();
 	vm_speaks();
 	talk();
 	pass_ms(world_below(5000));
@@ -165,6 +170,7 @@ static void fail_over(void)
 	CHECK(does("vport add vm1 --moved --dev tap1 --mac 02:00:00:00:77:01"));
 	vm_speaks();
 	CHECK(soon_shows("-j migrate status vm1", "{'role':'active'}"));
+	CHECK(soon_shows("-j vport show vm1", "{'held':false}")); /* dfwd opens it a moment later */
 	talk();
 	on(former);
 	host->off = false;
@@ -290,6 +296,26 @@ static void check_uses_in_report(void)
 	}
 }
 
+/* The datapath lets the VM talk at once, but its vport is arriving until dfwsyncd is back. */
+static void test_crash_after_arrival(void)
+{
+	TEST("flows that begin before the vport is active outlast a crash just after that")
+	{
+		move_device();
+		syncd_end(home, SIGTERM);
+		vm_speaks();
+		EACH_SERVICE (service)
+			open_flow(service);
+		pass_ms(3000);
+		syncd_start(home);
+		CHECK(say(until(arrives)));
+		pass_ms(100);
+		crash_dfwd();
+		CHECK(until(sees_all));
+		check_history();
+	}
+}
+
 /* The events of so many copies do not fit into the datapath's ring at once. */
 static void test_large_migration(void)
 {
@@ -327,6 +353,7 @@ int main(void)
 			check_uses_in_report();
 		}
 	}
+	test_crash_after_arrival();
 	if (!check_quickly())
 		test_large_migration();
 	return cluster_end();
