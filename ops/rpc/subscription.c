@@ -83,9 +83,11 @@ static bool fetch_backlog(struct subscription *subscription, struct arena *arena
 	struct event_backlog backlog;
 
 	if (!ask_for_backlog(subscription, arena, subscription->delivered, &backlog)) {
-		if (subscription->exports)
-			subscription_close(subscription);
-		return subscription->exports;
+		if (!subscription->exports)
+			return false;
+		subscription_close(subscription);
+		sleep_ms(RETRY_MS);
+		return true;
 	}
 	if (backlog.last <= subscription->delivered)
 		return false;

@@ -46,7 +46,8 @@ while_stopped() {
     kill -CONT "$EXPORTER" && ((status == 0))
 }
 adds_up() {
-    until_true 60 has_all && (($(exported 7000) == SENT)) && not grep missed "$TMP/exporter" ||
+    until_true 60 has_all && nap 1 && (($(exported 7000) == SENT)) &&
+        not grep missed "$TMP/exporter" ||
         because "$(exported 7000) of $SENT packets; $(cat "$TMP/exporter")"
 }
 exchange_for_rounds() { exchange && nap 3; }
