@@ -453,6 +453,25 @@ static struct node_group *presumed_group(const struct grouper *grouper,
 	return NULL;
 }
 
+/* Whether the vport and a peer both have a role but lack a scope, such as the environment. They
+ * may form one of their own, and the profile that would show this leaves such peers out. */
+static bool shares_missing_scope(const struct grouper *grouper, const struct traffic_node *vport)
+{
+	if (!has_role_of_application(grouper, vport))
+		return false;
+	list_for_each (item, &vport->edges) {
+		const struct traffic_edge *edge = *item;
+		const bool is_client = edge->from == vport;
+		const struct traffic_node *peer = is_client ? edge->to : edge->from;
+
+		if (is_shared_service(grouper->graph, is_client ? edge->fan_in : edge->fan_out))
+			continue;
+		if (grouper->untidy[peer->id] && has_role_of_application(grouper, peer))
+			return true;
+	}
+	return false;
+}
+
 /* Adds the untidy vports to the groups that their traffic confirms. Returns the others. A name
  * alone is not enough, since a guest's owner may have chosen it. */
 static struct node_list adopt_untidy(struct grouper *grouper, struct partition *groups,
@@ -468,7 +487,7 @@ static struct node_list adopt_untidy(struct grouper *grouper, struct partition *
 			profile_of(grouper, grouper->arena, (*vport)->nics, PEER_TIDY_GROUPS);
 		struct node_group *group = presumed_group(grouper, &index, *vport, profile);
 
-		if (group && profile.nr) {
+		if (group && profile.nr && !shares_missing_scope(grouper, *vport)) {
 			*list_push(grouper->arena, &group->members) = *vport;
 			(*vport)->group = group;
 		} else {

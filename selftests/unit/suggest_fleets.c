@@ -612,6 +612,32 @@ static void test_similar_values(size_t key, const char *common, const char *rare
 	policy_free(policy);
 }
 
+/* One proxy serves two web servers. The second has a database, and both lack the environment. */
+static void test_missing_environment(void)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct fleet fleet = {.arena = &arena, .shape = &shapes[0]};
+	enum { PROXY, WEB = PROXY + 5, OTHER_WEB, OTHER_DB, ALL };
+	struct policy_suggestion result = {};
+	struct compiled *compiled = NULL;
+	struct policy *policy = NULL;
+
+	add_vms(&fleet, "shop", "prod", "proxy", WEB);
+	add_vms(&fleet, "shop", "prod", "web", 2);
+	add_vms(&fleet, "shop", "prod", "db", 1);
+	for (size_t i = OTHER_WEB; i < ALL; i++)
+		fleet.machines.items[i].end.tags.items[1].key = "note";
+	fleet.vms = (struct span){0, ALL};
+	add_rule(&fleet, (struct span){PROXY, 1}, (struct span){WEB, 2}, 443, 1);
+	add_rule(&fleet, (struct span){OTHER_WEB, 1}, (struct span){OTHER_DB, 1}, 5432, 1);
+	if (CHECK(suggests(&fleet, &result) && compiles(&fleet, result.text, &policy, &compiled))) {
+		CHECK(passes(&fleet, compiled, (struct triple){OTHER_WEB, OTHER_DB, 5432}));
+		CHECK(!passes(&fleet, compiled, (struct triple){WEB, OTHER_DB, 5432}));
+	}
+	compiled_free(compiled);
+	policy_free(policy);
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first_seed = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -647,6 +673,10 @@ int main(int argc, char **argv)
 		test_similar_values(1, "prod", "preprod");
 		test_similar_values(1, "test", "text");
 		test_similar_values(0, "billing", "bi");
+	}
+	TEST("an application without an environment gives production none of its rights")
+	{
+		test_missing_environment();
 	}
 	TEST("a large fleet gets no more rules than it needs")
 	{
