@@ -309,8 +309,21 @@ static const char *name_at_place(struct arena *arena, const struct merge_plan *p
 	return arena_printf(arena, "%s.%zu", name, nr_before + 1);
 }
 
+/* Whether an equal rule was already added at this place. The log may have one peer both as an
+ * address and as the group of that address. `added` remembers the rules, without their names. */
+static bool repeats_rule(struct arena *arena, struct hash_table *added, const struct rule *place,
+			 struct rule_text text)
+{
+	char *key;
+
+	text.described.name = arena_printf(arena, "%u", place ? place->id : 0);
+	key = arena_strdup(arena, rule_text_line(arena, &text));
+	return hash_table_add_name(arena, added, key, key) != key;
+}
+
 static void add_placed_rules(struct arena *arena, const struct merge_plan *plan,
-			     const struct rule_text *text, struct policy_additions *additions)
+			     const struct rule_text *text, struct hash_table *added,
+			     struct policy_additions *additions)
 {
 	const struct rule_places places = places_of(arena, plan, text);
 
@@ -323,6 +336,8 @@ static void add_placed_rules(struct arena *arena, const struct merge_plan *plan,
 		/* At other vports, the rule could overtake a later denial. */
 		if (place && !placed.applied_to && !file_is_followed(place->place.file))
 			placed.applied_to = scope_of_rule(arena, place);
+		if (repeats_rule(arena, added, place, placed))
+			continue;
 		*list_push(arena, &additions->rules) =
 			(struct placed_rule){place, rule_text_line(arena, &placed)};
 	}
@@ -376,6 +391,7 @@ static struct policy_additions additions_of(const struct missing_request *reques
 	struct arena *arena = graph->arena;
 	bool *is_wanted = arena_new(arena, bool, graph->rules.nr + 1);
 	struct policy_additions additions = {};
+	struct hash_table added = {};
 	struct missing_texts wanted;
 	const struct rule_text *again;
 
@@ -399,7 +415,7 @@ static struct policy_additions additions_of(const struct missing_request *reques
 		rule->enabled = choice == RULE_ENABLED;
 		rule->dismissed = choice == RULE_DISMISSED;
 		if (rule->enabled)
-			add_placed_rules(arena, request->plan, offer, &additions);
+			add_placed_rules(arena, request->plan, offer, &added, &additions);
 		else
 			*list_push(arena, &additions.assertions) = arena_printf(
 				arena,
