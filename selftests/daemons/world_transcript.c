@@ -243,6 +243,7 @@ static void change_vports(void)
 	change("vport del vm1");
 	change("vport del vm2");
 	change("vport del vm3");
+	poll(NULL, 0, 1000); /* a host forgets the VM only once it knows that its vport has gone */
 	change("vm forget vm3");
 }
 
