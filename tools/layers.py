@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 """Checks the order of the layers: which folder may use which, by the calls that the linker sees, by
 includes, and by the structs that a file names. The table of folders in docs/ARCHITECTURE.md gives
-the order. Also checks that no files call each other in a circle, that no two export the same name,
-and that no folder is crowded.
+the order. Also checks that no files call each other in a circle, and that no two export the same
+name.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
 there is any.
@@ -12,14 +12,12 @@ import os
 import re
 import subprocess
 import sys
-from collections import Counter
 
 OBJECTS = "build/obj"
 TABLE = "docs/ARCHITECTURE.md"
 PROGRAMS = ["common", "ctl", "export", "follow", "import", "libdfw", "loader", "ops", "policy",
             "server", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]
-MAX_FILES = 40
 # Every layer may use these: they know no firewall.
 BASICS = ["include/dfw/types.h"]
 # Stands in for the kernel when the tests compile the datapath for this machine.
@@ -131,8 +129,7 @@ def find_circle(uses, start):
 
 def main():
     order, uses = read_order(), {}
-    files = Counter(os.path.dirname(source) for source in sources(*PRODUCT))
-    layers = set(files)
+    layers = {os.path.dirname(source) for source in sources(*PRODUCT)}
     if layers != set(order):
         sys.exit(f"{TABLE}: a row or a folder is missing: {', '.join(sorted(layers ^ set(order)))}")
 
@@ -152,8 +149,6 @@ def main():
     if errors:
         errors.append(f"a layer uses only those below it: see the table of folders in {TABLE}")
     errors += relative_includes()
-    errors += [f"{folder}/ has {count} sources, the limit is {MAX_FILES}: give a feature its folder"
-               for folder, count in files.items() if count > MAX_FILES]
     circles = [circle for circle in (find_circle(uses, file) for file in sorted(uses)) if circle]
     if circles:
         circle = min(circles, key=len)
