@@ -36,6 +36,7 @@ struct cached_statement {
 struct db {
 	sqlite3 *sqlite;
 	const struct db_format *format;
+	int32_t version;
 	char *path;
 	DICT_OF(struct cached_statement) statements;
 	bool writes_wal;
@@ -601,10 +602,55 @@ void db_checkpoint(struct db *db)
 	if (!db_wants_checkpoint(db))
 		return;
 	/* The first write after a checkpoint syncs the log's new header, so make that write now. */
-	snprintf(touch, sizeof(touch), "PRAGMA user_version = %d", db->format->version);
+	snprintf(touch, sizeof(touch), "PRAGMA user_version = %d", db->version);
 	if (sqlite3_wal_checkpoint(db->sqlite, NULL) == SQLITE_OK)
 		sqlite3_exec(db->sqlite, touch, NULL, NULL, NULL);
 	db->wal_pages = 0;
+}
+
+/* ---- Migrations ------------------------------------------------------------------------------ */
+
+static int32_t latest_version(const struct db_format *format)
+{
+	int32_t version = format->first_version;
+
+	for (const struct db_migration *step = format->migrations;
+	     step && (step->sql || step->convert); step++)
+		version++;
+	return version;
+}
+
+static int run_migration(struct db *db, const struct db_migration *step)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	char raise[48];
+	int r = db_begin(db, DB_URGENT, &transaction);
+
+	snprintf(raise, sizeof(raise), "PRAGMA user_version = %d", db->version + 1);
+	if (r == 0 && step->sql)
+		r = execute(db, step->sql);
+	if (r == 0 && step->convert)
+		r = step->convert(db);
+	if (r == 0)
+		r = execute(db, raise);
+	if (r < 0)
+		return r;
+	return db_commit(&transaction);
+}
+
+static int migrate(struct db *db)
+{
+	const struct db_format *format = db->format;
+
+	while (db->version < latest_version(format)) {
+		const int r =
+			run_migration(db, &format->migrations[db->version - format->first_version]);
+
+		if (r < 0)
+			return r;
+		db->version++;
+	}
+	return 0;
 }
 
 /* ---- Opening --------------------------------------------------------------------------------- */
@@ -615,6 +661,7 @@ static struct db *new_handle(const char *path, const struct db_format *format)
 
 	db->path = must_have(strdup(path));
 	db->format = format;
+	db->version = format->first_version;
 	db->main_fd = -1;
 	db->max_pages = PAGES_MAX;
 	return db;
@@ -678,13 +725,14 @@ static int check_format(struct db *db)
 	r = db_get_int(db, &version, "PRAGMA user_version");
 	if (r < 0)
 		return r;
-	if (version != format->version) {
+	if (version < format->first_version || version > latest_version(format)) {
 		snprintf(reason, sizeof(reason),
 			 "has format %d, but this release reads format %d; "
 			 "run the release that wrote it",
-			 (int)version, format->version);
+			 (int)version, latest_version(format));
 		return report(db, -EPROTO, reason);
 	}
+	db->version = (int32_t)version;
 	return 0;
 }
 
@@ -733,7 +781,9 @@ static int create_file(const char *path, const struct db_format *format)
 				     "PRAGMA page_size = %d; %s; PRAGMA application_id = %d;"
 				     "PRAGMA user_version = %d",
 				     PAGE_BYTES, format->schema, format->application_id,
-				     format->version));
+				     format->first_version));
+	if (r == 0)
+		r = migrate(db);
 	if (r < 0)
 		return r;
 	r = db_to_image(db, &image, &bytes);
@@ -817,6 +867,8 @@ int db_open(const char *path, const struct db_format *format, struct db **opened
 		r = execute(db, "PRAGMA synchronous = NORMAL");
 	else
 		r = enable_wal(db);
+	if (r == 0)
+		r = migrate(db);
 	if (r < 0)
 		return r;
 	*opened = TAKE_PTR(db);
@@ -869,6 +921,31 @@ static void avoid_needless_writes(void)
 	vfs->xSetSystemCall(vfs, "fchown", (sqlite3_syscall_ptr)chown_if_different);
 }
 
+/* Hands a reader's connection over. A reader may come before the daemon that migrates the file, as
+ * the guard does at boot, so it migrates a copy in memory if need be. */
+static int finish_reader(struct db **db, struct db **opened)
+{
+	_cleanup_db_ struct db *copy = NULL;
+	int r = check_format(*db);
+
+	if (r < 0)
+		return r;
+	if ((*db)->version == latest_version((*db)->format)) {
+		*opened = TAKE_PTR(*db);
+		return 0;
+	}
+	r = db_backup(*db, &copy);
+	/* The daemon may have migrated the file since its version was read. */
+	if (r == 0)
+		r = check_format(copy);
+	if (r == 0)
+		r = migrate(copy);
+	if (r < 0)
+		return r;
+	*opened = TAKE_PTR(copy);
+	return 0;
+}
+
 int db_open_readonly(const char *path, const struct db_format *format, struct db **opened)
 {
 	_cleanup_db_ struct db *db = new_handle(path, format);
@@ -882,11 +959,7 @@ int db_open_readonly(const char *path, const struct db_format *format, struct db
 		       SQLITE_OPEN_READONLY | SQLITE_OPEN_URI, NULL);
 	if (r < 0)
 		return r;
-	r = check_format(db);
-	if (r < 0)
-		return r;
-	*opened = TAKE_PTR(db);
-	return 0;
+	return finish_reader(&db, opened);
 }
 
 int db_open_unlocked(const char *path, const struct db_format *format, struct db **opened)
@@ -904,12 +977,9 @@ int db_open_unlocked(const char *path, const struct db_format *format, struct db
 	sqlite3_db_config(db->sqlite, SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1, NULL);
 	/* In this mode SQLite builds a private index of the write-ahead log. */
 	r = execute(db, "PRAGMA locking_mode = EXCLUSIVE");
-	if (r == 0)
-		r = check_format(db);
 	if (r < 0)
 		return r;
-	*opened = TAKE_PTR(db);
-	return 0;
+	return finish_reader(&db, opened);
 }
 
 void db_close(struct db **handle)
@@ -971,6 +1041,8 @@ int db_restore(struct db *db, struct db *from)
 		return check(db, sqlite3_errcode(db->sqlite));
 	code = sqlite3_backup_step(backup, -1);
 	sqlite3_backup_finish(backup);
+	if (code == SQLITE_DONE)
+		db->version = from->version;
 	return check(db, code);
 }
 

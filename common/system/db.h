@@ -21,7 +21,7 @@
  * Functions return 0, or a negative errno by fail() with the file's path in its text:
  *
  *	-EBADMSG	the file is damaged
- *	-EPROTO		the file is another kind of database, or has another version of the schema
+ *	-EPROTO		the file is another kind of database, or a later release has written it
  *	-ENOSPC		the disk is full
  *	-EEXIST		a statement violates a constraint
  *	-EBUSY, -EROFS, -EACCES, -EIO, -EFBIG, -ENOMEM
@@ -35,11 +35,20 @@
 
 struct db;
 
+/* Takes a database from one version to the next. It runs once, in the transaction that also raises
+ * the version, so a kill leaves one of the two versions. Either member may be NULL. */
+struct db_migration {
+	const char *sql;	       /* any number of statements */
+	int (*convert)(struct db *db); /* runs after them; returns 0 or a negative errno */
+};
+
 struct db_format {
-	const char *name;	 /* for messages, such as "state database" */
-	int32_t application_id;	 /* tells the kinds of database apart */
-	int32_t version;	 /* the schema version; a file with another one is refused */
-	const char *schema;	 /* the statements that make a new database */
+	const char *name;	/* for messages, such as "state database" */
+	int32_t application_id; /* tells the kinds of database apart */
+	int32_t first_version;	/* the oldest version that is read */
+	const char *schema;	/* the statements that make an empty database of that version */
+	/* Optional. Each adds one to the version, also in a new database. A zeroed item ends it. */
+	const struct db_migration *migrations;
 	size_t reserve_bytes;	 /* disk space that is set aside for DB_URGENT transactions */
 	bool defers_checkpoints; /* the writer calls db_checkpoint() when it has time */
 	/* Set for a database of bulk data that is written outside the daemon's main thread. The
@@ -55,10 +64,12 @@ struct db_format {
 
 #define _cleanup_db_ _cleanup_(db_close)
 
-/* Opens a database for writing, and checks its integrity. A missing file is created atomically with
- * mode 0600, so an empty file counts as damaged. `format` must outlive the handle. */
+/* Opens a database for writing, checks its integrity, and migrates it to the latest version. A
+ * missing file is created atomically with mode 0600, so an empty file counts as damaged. `format`
+ * must outlive the handle. */
 int db_open(const char *path, const struct db_format *format, struct db **db);
-/* Opens a database for reading. Returns -ENOENT, and logs nothing, if the file is missing. */
+/* Opens a database for reading. Returns -ENOENT, and logs nothing, if the file is missing. If the
+ * file has an earlier version, it stays as it is, and the handle is that of a migrated copy. */
 int db_open_readonly(const char *path, const struct db_format *format, struct db **db);
 /* Like db_open_readonly(), but ignores all locks: a writer that hangs on a stalled disk may hold
  * one that readers need. The caller must know that nothing writes to the database. */

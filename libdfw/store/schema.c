@@ -1,20 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Defines the tables of state.db. A record is stored as JSON, so that a new field needs no new
- * schema; only the values that rows are searched by have columns of their own. */
-#include <stddef.h>
-
+/* Defines the tables of state.db in its first version; migrations/state.c has the later changes. A
+ * record is stored as JSON, so that a new field needs no new schema; only the values that rows are
+ * searched by have columns of their own. */
 #include "libdfw/store/schema.h"
 
-/* The vports of all hosts that are gone (vports.c). `gone` is in seconds since 1970. */
-#define FORMER_VPORTS                                                                            \
-	"CREATE TABLE former_vports (vm_id TEXT NOT NULL, vm TEXT NOT NULL, uuid TEXT NOT NULL," \
-	" mac TEXT NOT NULL, host TEXT NOT NULL, gone INTEGER NOT NULL, entry TEXT NOT NULL,"    \
-	" UNIQUE (uuid, mac));"
-#define FORMER_BY_VM   "CREATE INDEX former_vports_by_vm ON former_vports (vm_id);"
-#define FORMER_BY_TIME "CREATE INDEX former_vports_by_time ON former_vports (gone);"
-
-const char state_db_schema[] = FORMER_VPORTS FORMER_BY_VM FORMER_BY_TIME
-
+const char state_db_schema[] =
 	/* The vports of all hosts, their search index, their conflicts, and those that have
 	 * migrated away (vports.c). For a local vport, `handle` is its name and `host` is empty.
 	 * For a remote one, `handle` is its uuid. */
@@ -54,5 +44,3 @@ const char state_db_schema[] = FORMER_VPORTS FORMER_BY_VM FORMER_BY_TIME
 	/* The audit logs (audit.c). */
 	"CREATE TABLE audit (host TEXT, failures INTEGER, position INTEGER, entry TEXT,"
 	" PRIMARY KEY (host, failures, position));";
-
-const char *const state_db_additions[] = {FORMER_VPORTS, FORMER_BY_VM, FORMER_BY_TIME, NULL};

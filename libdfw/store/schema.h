@@ -4,7 +4,5 @@
 
 /* The SQL statements that create the tables of state.db. */
 extern const char state_db_schema[];
-/* The statements for the tables that a database of release 0.7 lacks, ended by NULL. */
-extern const char *const state_db_additions[];
 
 #endif

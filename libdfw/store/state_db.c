@@ -11,6 +11,7 @@
 #include "libdfw/model/state_format.h"
 #include "common/base/file.h"
 #include "common/base/log.h"
+#include "libdfw/store/migrations/migrations.h"
 #include "libdfw/store/schema.h"
 #include "libdfw/store/state_db.h"
 
@@ -75,8 +76,9 @@ static void state_db_mark(struct db *db, const char *path)
 const struct db_format state_db_format = {
 	.name = "state database",
 	.application_id = 0x64667701,
-	.version = 1,
+	.first_version = 1,
 	.schema = state_db_schema,
+	.migrations = state_db_migrations,
 	.reserve_bytes = 2 << 20,
 	.on_durable = state_db_mark,
 };
@@ -112,23 +114,6 @@ int state_db_lock(const char *directory, int *lock)
 	return 0;
 }
 
-static int add_missing_tables(struct db *db)
-{
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	int64_t nr = 0;
-	int r = db_get_int(db, &nr,
-			   "SELECT count(*) FROM sqlite_master WHERE name = 'former_vports'");
-
-	if (r < 0 || nr)
-		return r;
-	r = db_begin(db, DB_URGENT, &transaction);
-	if (r < 0)
-		return r;
-	for (const char *const *statement = state_db_additions; *statement; statement++)
-		db_run(db, *statement);
-	return db_commit(&transaction);
-}
-
 int state_db_open_locked(const char *directory, struct db **opened)
 {
 	_cleanup_db_ struct db *db = NULL;
@@ -142,8 +127,6 @@ int state_db_open_locked(const char *directory, struct db **opened)
 		return fail(r, "%s. Restore it with `dfwctl restore`", failure_text(r));
 	if (r == 0)
 		r = state_db_check_mark(directory, db);
-	if (r == 0)
-		r = add_missing_tables(db);
 	if (r < 0)
 		return r;
 	if (is_missing(directory, STATE_DB_MARK)) {

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Defines the tables of sync.db, and reads and writes its single values. */
+#include "libdfw/store/migrations/migrations.h"
 #include "libdfw/store/sync_db.h"
 
 static const char schema[] =
@@ -19,8 +20,9 @@ static const char schema[] =
 const struct db_format sync_db_format = {
 	.name = "cluster database",
 	.application_id = 0x64667702,
-	.version = 1,
+	.first_version = 1,
 	.schema = schema,
+	.migrations = sync_db_migrations,
 	.reserve_bytes = 2 << 20,
 	.defers_checkpoints = true,
 };

@@ -11,6 +11,7 @@
 #include "loader/flowlog/database.h"
 #include "common/system/db.h"
 #include "common/base/file.h"
+#include "libdfw/store/migrations/migrations.h"
 
 #define DAY	     86400
 #define SPARED_BYTES (32 << 20) /* disk space that is left free for dfwd's other state */
@@ -47,8 +48,9 @@ static const char flow_db_schema[] =
 static const struct db_format flow_db_format = {
 	.name = "flow log",
 	.application_id = 0x64667703,
-	.version = 4,
+	.first_version = 4,
 	.schema = flow_db_schema,
+	.migrations = flow_db_migrations,
 	.bulk = true,
 };
 
@@ -123,7 +125,7 @@ int flow_db_open(struct flow_db *database)
 
 bool flow_db_is_damaged(const struct flow_db *database)
 {
-	return database->error == -EBADMSG || database->error == -EPROTO;
+	return database->error == -EBADMSG;
 }
 
 void flow_db_close(struct flow_db *database)

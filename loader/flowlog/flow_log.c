@@ -109,6 +109,8 @@ static void give_database_up(struct flow_log_job *job, char text[256])
 		reason = "is damaged; it is put aside, and the flow log begins anew";
 	} else if (database->error == -ENOSPC) {
 		reason = "database or disk is full";
+	} else if (database->error == -EPROTO) {
+		reason = "has the format of another release; run that release, or remove the file";
 	} else if (database->error < 0) {
 		reason = strerror(-database->error);
 	}

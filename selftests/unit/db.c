@@ -18,7 +18,7 @@
 static struct db_format format = {
 	.name = "test database",
 	.application_id = 1,
-	.version = 1,
+	.first_version = 1,
 	.schema = "CREATE TABLE items (key INTEGER PRIMARY KEY, value NOT NULL)",
 	.reserve_bytes = 1 << 20,
 };
@@ -301,7 +301,7 @@ static void test_files(const struct twin *twin)
 		struct stat file;
 
 		foreign.application_id++;
-		older.version--;
+		older.first_version--;
 		db_close(&db);
 		CHECK(has(PATH, twin) && stat(PATH, &file) == 0 && (file.st_mode & 0777) == 0600);
 		CHECK(db_open(PATH, &foreign, &db) == -EPROTO);

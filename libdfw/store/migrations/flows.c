@@ -1,0 +1,7 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Lists the migrations of flows.db. Releases 0.7 and 0.8 have written version 4. */
+#include "libdfw/store/migrations/migrations.h"
+
+const struct db_migration flow_db_migrations[] = {
+	{},
+};

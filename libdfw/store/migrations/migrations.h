@@ -1,0 +1,20 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_STORE_MIGRATIONS_H
+#define DFW_STORE_MIGRATIONS_H
+
+/*
+ * The migrations of each database, oldest first. To change a schema or the meaning of stored data,
+ * append a step, and check its result in selftests/unit/migrations.c. Never edit a database's first
+ * schema, nor a step that has been released: a new database runs all steps too.
+ *
+ * A step's `convert` sees the tables as they are at that step, so it has SQL of its own, and calls
+ * no function of the store.
+ */
+
+#include "common/system/db.h"
+
+extern const struct db_migration state_db_migrations[];
+extern const struct db_migration sync_db_migrations[];
+extern const struct db_migration flow_db_migrations[];
+
+#endif

@@ -1,0 +1,154 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The migrations of databases: the mechanism, and its result for the files that releases have
+ * written (selftests/data/releases/record.sh). */
+#include <signal.h>
+#include <sys/wait.h>
+
+#include "selftests/unit/check.h"
+#include "common/base/file.h"
+#include "common/base/log.h"
+#include "libdfw/store/state_db.h"
+#include "libdfw/store/sync_db.h"
+#include "loader/flowlog/database.h"
+
+#define RELEASE "selftests/data/releases/0.8.0"
+
+static char folder[] = "/dev/shm/dfw-migrations.XXXXXX";
+
+static int64_t number(struct db *db, const char *sql)
+{
+	int64_t value = -1;
+
+	if (db)
+		db_get_int(db, &value, sql);
+	return value;
+}
+
+static enum { SUCCEEDS, FAILS, IS_KILLED } last_step;
+
+static int add_ten(struct db *db)
+{
+	const int r = db_run(db, "UPDATE items SET value = value + 10");
+
+	if (last_step == IS_KILLED)
+		raise(SIGKILL);
+	return last_step == FAILS ? -EIO : r;
+}
+
+static const struct db_migration steps[] = {
+	{.sql = "UPDATE items SET value = value * 2"},
+	{.sql = "CREATE TABLE more (value)", .convert = add_ten},
+	{},
+};
+
+static void test_mechanism(const char *name, bool bulk)
+{
+	const struct db_format first = {.name = "test database",
+					.first_version = 7,
+					.schema = "CREATE TABLE items (value)",
+					.bulk = bulk};
+	struct db_format latest = first;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+	int status;
+
+	latest.migrations = steps;
+	path_in(folder, name, path);
+	CHECK(db_open(path, &first, &db) == 0 && db_run(db, "INSERT INTO items VALUES (1)") == 0);
+	db_close(&db);
+
+	last_step = SUCCEEDS;
+	CHECK_EQ(db_open_readonly(path, &latest, &db), 0);
+	CHECK_EQ(number(db, "SELECT value FROM items"), 12);
+	db_close(&db);
+	CHECK_EQ(db_open_readonly(path, &first, &db), 0);
+	CHECK_EQ(number(db, "SELECT value FROM items"), 1);
+	db_close(&db);
+
+	last_step = IS_KILLED;
+	if (fork() == 0)
+		_exit(db_open(path, &latest, &db));
+	CHECK(wait(&status) > 0 && WIFSIGNALED(status));
+	last_step = FAILS;
+	CHECK_EQ(db_open(path, &latest, &db), -EIO);
+	last_step = SUCCEEDS;
+	for (int i = 0; i < 2; i++) {
+		CHECK_EQ(db_open(path, &latest, &db), 0);
+		CHECK_EQ(number(db, "SELECT value FROM items"), 12);
+		CHECK_EQ(number(db, "PRAGMA user_version"), 9);
+		db_close(&db);
+	}
+	CHECK_EQ(db_open(path, &first, &db), -EPROTO);
+}
+
+/* Copies a file of the release into the test's folder, and returns the path of the copy. */
+static const char *released(const char *name, char path[PATH_MAX])
+{
+	_cleanup_free_ char *data = NULL;
+	size_t bytes = 0;
+
+	CHECK_EQ(file_read(path_in(RELEASE, name, path), 1 << 20, &data, &bytes), 0);
+	CHECK_EQ(file_replace(path_in(folder, name, path), data, bytes), 0);
+	return path;
+}
+
+static void check_state_db(struct db *db)
+{
+	CHECK_EQ(number(db, "SELECT count(*) FROM vports"), 4);
+	CHECK_EQ(number(db, "SELECT count(*) FROM former_vports"), 1);
+	CHECK_EQ(number(db, "SELECT count(*) FROM revisions"), 1);
+	CHECK_EQ(number(db, "SELECT count(*) FROM members"), 1);
+	CHECK_EQ(number(db, "SELECT count(*) FROM audit"), 21);
+}
+
+static void test_release(void)
+{
+	char path[PATH_MAX];
+
+	TEST("state.db of 0.8.0 is whole, for a reader and for dfwd")
+	{
+		_cleanup_db_ struct db *db = NULL;
+
+		CHECK_EQ(db_open_readonly(released("state.db", path), &state_db_format, &db), 0);
+		check_state_db(db);
+		db_close(&db);
+		CHECK_EQ(db_open(path, &state_db_format, &db), 0);
+		check_state_db(db);
+	}
+	TEST("sync.db of 0.8.0 is whole")
+	{
+		_cleanup_db_ struct db *db = NULL;
+
+		CHECK_EQ(db_open(released("sync.db", path), &sync_db_format, &db), 0);
+		CHECK_EQ(number(db, "SELECT count(*) FROM log"), 9);
+		CHECK_EQ(number(db, "SELECT count(*) FROM ledger"), 3);
+	}
+	TEST("flows.db of 0.8.0 is whole, and one of a later release is not set aside")
+	{
+		struct flow_db flows = {.days = 30, .max_bytes = 1 << 24};
+
+		released("flows.db", flows.path);
+		CHECK_EQ(flow_db_open(&flows), 0);
+		CHECK_EQ(number(flows.db, "SELECT count(*) FROM sums"), 3);
+		CHECK(flows.db && db_run(flows.db, "PRAGMA user_version = 1000") == 0);
+		flow_db_close(&flows);
+		CHECK_EQ(flow_db_open(&flows), -EPROTO);
+		flow_db_close(&flows);
+		CHECK_EQ(access(flows.path, F_OK), 0);
+	}
+}
+
+int main(void)
+{
+	log_set_level(LOG_CRIT);
+	if (!mkdtemp(folder))
+		return EXIT_FAILURE;
+	TEST("each step runs once, despite a kill or a failure, and a reader changes no file")
+	{
+		test_mechanism("logged.db", false);
+		test_mechanism("bulk.db", true);
+	}
+	test_release();
+	directory_remove(folder);
+	return check_done();
+}
