@@ -36,29 +36,13 @@ struct row_key {
 	struct dfw_row_ref refs[2][1 + REGION_NAMES];
 };
 
-static const struct dfw_row_ref every_rule = {.rest = {UINT32_MAX, UINT32_MAX}};
-
-struct dfw_row_ref ruleset_row_ref(const struct compiled_ruleset *ruleset,
-				   enum dfw_dimension dimension, uint32_t class)
-{
-	uint32_t base = ruleset->header.base[dimension];
-	const uint32_t row = dfw_row_of_class(&ruleset->header, dimension, class);
-	const struct dfw_row_ref none = {0};
-
-	if (base == DFW_DIM_UNUSED)
-		return every_rule;
-	if (base == DFW_DIM_NOTHING || row >= ruleset->header.nr_classes[dimension])
-		return none;
-	return ruleset->refs[base + row];
-}
-
 /* ORs a compiled rule bitmap into `bits`, and sets the bit of the default rule. */
 static void read_row(const struct compiled_ruleset *ruleset, const struct dfw_row_ref *ref,
 		     uint64_t *bits)
 {
 	const uint32_t nr = ruleset->header.nr_rules, shift = ruleset->header.span_shift;
 
-	if (ref->rest.chunk == every_rule.rest.chunk) {
+	if (row_has_every_rule(ref)) {
 		memset(bits, 0xff, nr / 64 * sizeof(*bits));
 		bits[nr / 64] |= (1ULL << nr % 64) - 1;
 	} else {

@@ -19,6 +19,7 @@
 #include "common/base/arena.h"
 #include "policy/policy.h"
 #include "policy/analyse/regions.h"
+#include "policy/compile/row_index.h"
 
 enum box_level {
 	BOX_SERVICE,
@@ -95,9 +96,6 @@ struct boxes {
 	uint32_t passed; /* the end of the tier that a live `pass` rule skips */
 };
 
-/* Returns the reference to a class's row. Classes with equal references match the same rules. */
-struct dfw_row_ref ruleset_row_ref(const struct compiled_ruleset *ruleset,
-				   enum dfw_dimension dimension, uint32_t class);
 /* Sets in `bits` the rules that accept the class, and the default. */
 void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
 		     uint32_t class, uint64_t *bits);

@@ -8,6 +8,7 @@
 #include "common/base/addr.h"
 #include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
+#include "policy/compile/row_index.h"
 #include "common/base/util.h"
 
 static uint32_t value_class(const struct compiled *compiled, uint32_t value)
@@ -50,7 +51,7 @@ static uint32_t source_class(const struct compiled *compiled, const struct polic
 }
 
 struct lookup_rows {
-	const struct dfw_row_ref *refs[DFW_DIMENSIONS];
+	struct dfw_row_ref refs[DFW_DIMENSIONS];
 	size_t nr;
 	uint32_t spans; /* bitmap of the spans (blocks of rules) that are non-empty in all rows */
 	uint32_t filed; /* bitmap of the spans that must be searched */
@@ -81,7 +82,7 @@ static uint32_t first_match(const struct compiled_ruleset *ruleset, const struct
 		if (!((rows->spans & rows->filed) >> (chunk >> ruleset->header.span_shift) & 1))
 			continue;
 		for (size_t i = 0; i < rows->nr; i++)
-			bits &= row_word(ruleset, rows->refs[i], chunk, word % DFW_CHUNK_WORDS);
+			bits &= row_word(ruleset, &rows->refs[i], chunk, word % DFW_CHUNK_WORDS);
 		if (!bits)
 			continue;
 		rule = word * 64 + (uint32_t)__builtin_ctzll(bits);
@@ -100,7 +101,7 @@ static uint32_t match_classes(const struct compiled *compiled,
 	const uint32_t classes[DFW_DIMENSIONS] = {
 		[DFW_DIM_REMOTE] = remote,
 		[DFW_DIM_LOCAL_OWN] = local,
-		[DFW_DIM_LOCAL_FOREIGN] = dfw_row_of_class(header, DFW_DIM_LOCAL_FOREIGN, local),
+		[DFW_DIM_LOCAL_FOREIGN] = local,
 		[DFW_DIM_L4] = l4_class(compiled, packet),
 		[DFW_DIM_SOURCE_PORT] = source_class(compiled, packet),
 		[DFW_DIM_FIELDS] = value_class(
@@ -110,15 +111,12 @@ static uint32_t match_classes(const struct compiled *compiled,
 	struct lookup_rows rows = {.spans = UINT32_MAX, .filed = header->unfiled};
 
 	for (int dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {
-		uint32_t base = header->base[dimension];
-		const struct dfw_row_ref *ref;
+		struct dfw_row_ref *ref = &rows.refs[rows.nr];
 
-		if (dimension == skipped || base == DFW_DIM_UNUSED)
+		if (dimension == skipped || header->base[dimension] == DFW_DIM_UNUSED)
 			continue;
-		if (base == DFW_DIM_NOTHING || classes[dimension] >= header->nr_classes[dimension])
-			return header->nr_rules;
-		ref = &ruleset->refs[base + classes[dimension]];
-		rows.refs[rows.nr++] = ref;
+		*ref = ruleset_row_ref(ruleset, (enum dfw_dimension)dimension, classes[dimension]);
+		rows.nr++;
 		rows.spans &= dfw_row_spans(ref);
 		rows.filed |= ref->filed.spans;
 	}
