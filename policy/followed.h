@@ -36,6 +36,8 @@
 /* While the platform migrates the guest: "out" at its source, and "in" at a target that has not
  * known it before. */
 #define FOLLOW_MIGRATION_TAG "dfw-migration"
+/* Some of the guest's labels are no tags, since no rule tests them. */
+#define FOLLOW_LABELS_TAG "dfw-labels"
 /* Vports of one host with the same value of this tag are siblings. */
 #define SIBLINGS_TAG "dfw-siblings"
 
@@ -43,6 +45,7 @@
  * image sets. The second is for facts that the container engine reports. */
 #define LABEL_TAG     "label:"
 #define CONTAINER_TAG "container:"
+#define PROJECT_TAG   "project:" /* for the settings of a project of Incus */
 
 /* These groups list tags of Proxmox VE for `policy lint`. A guest's owner cannot set the registered
  * tags. If the second group exists, the owner can set only the tags in it. */
@@ -59,6 +62,13 @@
 static inline size_t followed_guest_length(const char *id)
 {
 	return strcspn(id, "/.");
+}
+
+/* Whether the tag's key is that of a label, which a follower withholds unless it is needed. */
+static inline bool tag_is_label(const char *key)
+{
+	return strncmp(key, LABEL_TAG, strlen(LABEL_TAG)) == 0 ||
+	       strncmp(key, PROJECT_TAG, strlen(PROJECT_TAG)) == 0;
 }
 
 /* Whether a follower writes the file of this name, which may be NULL. */

@@ -240,7 +240,7 @@ static enum exit_status print_diff(const struct invocation *call,
 		diff->changes.nr || diff->profiles.nr || diff->queries.nr || diff->resolvers.nr;
 	enum exit_status status;
 
-	if (!differs && diff->complete)
+	if (!differs && diff->complete && !diff->unknown_labels.nr)
 		printf("no effect on traffic\n");
 	print_changes(call, diff);
 	list_for_each (queries, &diff->queries)
@@ -251,6 +251,10 @@ static enum exit_status print_diff(const struct invocation *call,
 	}
 	if (!diff->complete)
 		printf("and more: there are too many differences to list\n");
+	list_for_each (key, &diff->unknown_labels)
+		printf("not judged: containers show %s only once a rule tests it, or if "
+		       "dfw-follow's labels= lists it\n",
+		       *key);
 	print_other_profiles(&diff->profiles, diff->nr_vports);
 	if (diff->lockout)
 		print_error("warning: %s", diff->lockout);

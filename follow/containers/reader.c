@@ -243,7 +243,7 @@ static int open_podman(struct follow *follow, void **state)
 
 const struct follow_reader docker_follower = {
 	.name = "docker",
-	.settings = "socket profile",
+	.settings = "socket profile labels",
 	.open = open_docker,
 	.read = read_engine,
 	.close = close_engine,
@@ -251,7 +251,7 @@ const struct follow_reader docker_follower = {
 
 const struct follow_reader incus_follower = {
 	.name = "incus",
-	.settings = "socket profile",
+	.settings = "socket profile labels",
 	.open = open_incus,
 	.read = read_engine,
 	.close = close_engine,
@@ -259,7 +259,7 @@ const struct follow_reader incus_follower = {
 
 const struct follow_reader podman_follower = {
 	.name = "podman",
-	.settings = "socket profile",
+	.settings = "socket profile labels",
 	.open = open_podman,
 	.read = read_engine,
 	.close = close_engine,

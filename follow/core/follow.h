@@ -81,9 +81,6 @@ ENUM_DECLARE(guest_place);
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 
-/* The prefix of the tags that come from the labels of a guest's project. */
-#define PROJECT_TAG "project:"
-
 /* Cuts "10.0.0.11/24" to the one address that it means. Returns `ips`. */
 struct string_list *follow_without_lengths(struct arena *arena, struct string_list *ips);
 /* Makes the setting `vlans` from texts such as "10" and "20-29". */

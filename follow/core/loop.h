@@ -155,6 +155,7 @@ struct vports_state {
 	bool awaits_other_host;	    /* that raises no event, so the next round looks again */
 	bool omits_labels;	    /* a vport has lacked labels, which a new policy may test */
 	bool awaits_guest;	    /* a guest migrates to this host, and may resume at any time */
+	DICT_OF(uint64_t) sent_labels; /* by name of a vport: a hash of its withheld labels */
 	/* By name of a vport that its source prepares here: when to ask whether it still does. */
 	DICT_OF(uint64_t) expected;
 	struct string_set prepared; /* in a hook: the names of those that have come */

@@ -408,6 +408,7 @@ void follow_free(struct follow *follow)
 	dict_clear(&follow->vports.ruled_macs);
 	dict_clear(&follow->vports.last_macs);
 	dict_clear(&follow->vports.losses);
+	dict_clear(&follow->vports.sent_labels);
 	dict_clear(&follow->vports.expected);
 	dict_clear(&follow->vports.kept_for_target);
 	dict_clear(&follow->vports.prepared);

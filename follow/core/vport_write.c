@@ -210,6 +210,7 @@ static int change_vport(const struct vport_task *task, struct vport_edit_argumen
 		settings->macs &&
 		list_difference(task->arena, strings_joined(task->arena, settings->macs, ","),
 				strings_joined(task->arena, &written.macs, ","));
+	bool is_unchanged;
 	int r;
 
 	if (!changes_device(settings->dev, written.dev))
@@ -219,20 +220,25 @@ static int change_vport(const struct vport_task *task, struct vport_edit_argumen
 		settings->macs = NULL;
 	if (converts && task->pass->follow->hook_only && !changes_mac)
 		omit_empty_settings(settings);
-	if (!converts && !(reopens && record) && is_written(task->arena, settings, &written))
+	is_unchanged =
+		!converts && !(reopens && record) && is_written(task->arena, settings, &written);
+	if (is_unchanged &&
+	    (edit->platform->closes ||
+	     labels_are_sent(task->pass->follow, task->vport->name, &edit->platform->labels)))
 		return 0;
 	/* With another MAC it may be another guest, which must inherit no address. */
 	if (changes_mac && !task->nic->wanted.in_launcher)
 		edit->forget = strings_of(task->arena, "all");
 	r = follow_query(task->pass->follow, vport_set, task->arena, edit, &result);
-	if (r == 0)
+	if (r == 0 && !is_unchanged)
 		note_written(task, &result, "changed");
 	return r;
 }
 
-/* Adds or changes the vport with these settings. With `is_faulty`, also quarantines it. */
+/* Adds or changes the vport with these settings and withheld labels. With `is_faulty`, also
+ * quarantines it. */
 static int write_settings(const struct vport_task *task, const struct vport_update *given,
-			  bool is_faulty)
+			  struct string_map withheld, bool is_faulty)
 {
 	enum quarantine_owner quarantine = NO_QUARANTINE;
 	struct vport_edit_arguments edit;
@@ -246,9 +252,15 @@ static int write_settings(const struct vport_task *task, const struct vport_upda
 	if (is_faulty && quarantine == NO_QUARANTINE)
 		tags_add(task->arena, settings.tags, POLICY_QUARANTINE, FOLLOW_FAULT);
 	edit = request_of(task, &settings, is_faulty);
+	edit.platform->labels = withheld;
 	if (!task->vport)
 		return add_vport(task, &edit);
 	return change_vport(task, &edit, !is_faulty && quarantine == FOLLOWERS_QUARANTINE);
+}
+
+static int write_closed(const struct vport_task *task, const struct vport_update *given)
+{
+	return write_settings(task, given, (struct string_map){}, true);
 }
 
 /* Writes these settings, and then ends the follower's own quarantine if the vport is in it. */
@@ -256,13 +268,15 @@ static int write_and_release(const struct vport_task *task, const struct vport_u
 			     const char **warning)
 {
 	struct vport_update settings = *given;
+	struct string_map withheld = {};
 	struct vport_info *vport;
-	int r = labels_fit(task, &settings, entry_fits, warning);
+	int r = labels_select(task, &settings, entry_fits, &withheld, warning);
 
 	if (r == 0)
-		r = write_settings(task, &settings, false);
+		r = write_settings(task, &settings, withheld, false);
 	if (r < 0)
 		return r;
+	labels_note_sent(task->pass->follow, task->base.target.name, &withheld);
 	vport = dict_get(&task->pass->here->by_name, task->base.target.name);
 	if (!vport || existing_quarantine(vport) != FOLLOWERS_QUARANTINE)
 		return 0;
@@ -315,12 +329,12 @@ static int write_quarantine(const struct vport_task *task, const struct vport_up
 		settings.ips = &none;
 		settings.shared_ips = &none;
 	}
-	r = write_settings(task, &settings, true);
+	r = write_closed(task, &settings);
 	settings.macs = &none;
 	if (is_refusal(r) && !device_is_found_by_mac(given->dev))
-		r = write_settings(task, &settings, true);
+		r = write_closed(task, &settings);
 	if (is_refusal(r))
-		r = write_settings(task, &(struct vport_update){.dev = given->dev}, true);
+		r = write_closed(task, &(struct vport_update){.dev = given->dev});
 	return r;
 }
 
@@ -345,7 +359,7 @@ int vport_release_addresses(const struct vport_task *task, struct vport_info *vp
 	struct string_list none = {};
 	const struct vport_update settings = {.macs = &none, .ips = &none, .shared_ips = &none};
 
-	return write_settings(&other, &settings, true);
+	return write_closed(&other, &settings);
 }
 
 /* A guest works without its routes, so they are no reason for a quarantine. Sets *warning if dfwd

@@ -308,6 +308,9 @@ static int reconcile_from_list(struct vport_pass *pass)
 	dict_for_each_key (name, &follow->vports.with_device)
 		if (!dict_has(&pass->here->by_name, name))
 			dict_remove(&follow->vports.with_device, name);
+	dict_for_each_key (name, &follow->vports.sent_labels)
+		if (!dict_has(&pass->here->by_name, name))
+			dict_remove(&follow->vports.sent_labels, name);
 	dict_for_each_key (id, &follow->vports.losses)
 		if (!dict_has(&pass->nics, id))
 			dict_remove(&follow->vports.losses, id);

@@ -190,10 +190,14 @@ void hook_warnings_save(struct vport_pass *pass);
 
 typedef bool (*vport_size_check)(const struct vport_task *task, const struct vport_update *given);
 
-/* Leaves out labels that the policy does not test, if the vport would be too large with them.
- * Sets *warning if a rule may miss one. Returns 0, or fail() if dfwd does not answer. */
-int labels_fit(const struct vport_task *task, struct vport_update *settings, vport_size_check fits,
-	       const char **warning);
+/* Moves the labels that are to be no tags from the settings to *withheld. Sets *warning if a rule
+ * may miss one. Returns 0, or fail() if dfwd does not answer. */
+int labels_select(const struct vport_task *task, struct vport_update *settings,
+		  vport_size_check fits, struct string_map *withheld, const char **warning);
+/* Whether dfwd has these withheld labels of a vport already. */
+bool labels_are_sent(const struct follow *follow, const char *vport,
+		     const struct string_map *withheld);
+void labels_note_sent(struct follow *follow, const char *vport, const struct string_map *withheld);
 
 /* ---- proposals.c ----------------------------------------------------------------------------- */
 

@@ -62,9 +62,9 @@ static json_t *logged_value(struct arena *arena, const char *key, json_t *value)
 
 static json_t *logged_arguments(struct arena *arena, const json_t *given)
 {
-	/* Arguments that are not logged: policy texts, which the revisions keep, and protocol
-	 * fields. */
-	static const char left_out[] = ",files,who,base,by_editor,sender,";
+	/* Arguments that are not logged: policy texts, which the revisions keep, a guest's withheld
+	 * labels, and protocol fields. */
+	static const char left_out[] = ",files,platform,who,base,by_editor,sender,";
 	json_t *arguments = arena_take_json(arena, must_have(json_object())), *value;
 	const char *key;
 	char word[40];

@@ -30,6 +30,7 @@
 #include "policy/language/model.h"
 #include "libdfw/pins/view_pins.h"
 #include "loader/change/vport_editor.h"
+#include "loader/vms/withheld_labels.h"
 #include "libdfw/model/policy/zones.h"
 #include "common/system/sandbox.h"
 #include "policy/language/rule_ids.h"
@@ -383,6 +384,7 @@ int policies_apply(struct policies *policies, struct arena *arena,
 	*applied = (struct applied){.parse_us = (monotonic_ns() - begin) / 1000};
 	if (r < 0)
 		return r;
+	withheld_labels_reveal(policies->realised, policy);
 	durations_select(&policies->durations, policies->instance, policy);
 	if (kind != CHANGE_ROLLBACK)
 		r = admit_timed_rules(policies->realised, policy, false, update, errors);
@@ -568,8 +570,10 @@ static int check_decided(struct policies *policies, const struct policy_generati
 	const enum change_kind kind = next->author.cause.kind;
 	int r = parse_next(policies, next, policy, errors);
 
-	if (r == 0)
+	if (r == 0) {
+		withheld_labels_reveal(policies->realised, *policy);
 		r = check_generation(policies->realised, NULL, kind, *policy, errors);
+	}
 	if (r != -EINVAL || !followed_parts_give_way(policies->realised, generation_in_force(next)))
 		return r;
 	policy_errors_free(errors);
@@ -637,6 +641,7 @@ int policies_flip(struct policies *policies, uint32_t generation, struct applied
 	r = refresh_prepared(policies, errors);
 	if (r < 0)
 		return r;
+	withheld_labels_reveal(policies->realised, policies->prepared.policy);
 	durations_select(&policies->durations, policies->instance, policies->prepared.policy);
 	r = prepare_generation(policies->realised, policies->prepared.policy, generation,
 			       cause->kind, &revision, errors);
@@ -698,6 +703,7 @@ static int go_back(struct policies *policies)
 		r = parse_decided(policies, &saved, true, &policy, &errors);
 	}
 	if (r == 0) {
+		withheld_labels_reveal(policies->realised, policy);
 		durations_select(&policies->durations, policies->instance, policy);
 		include_all(policies->realised->vports);
 		r = revision_prepare_rollback(policies->realised, policy, policies->store.active,
@@ -877,9 +883,11 @@ static int read_active_policy(struct policies *policies)
 		resume_confirm(policies, &arena, &saved);
 	if (r == 0)
 		r = parse_decided(policies, &saved, false, &policies->realised->policy, &errors);
-	if (r == 0)
+	if (r == 0) {
+		withheld_labels_reveal(policies->realised, policies->realised->policy);
 		durations_select(&policies->durations, policies->instance,
 				 policies->realised->policy);
+	}
 	if (r == 0 && saved.object)
 		snprintf(policies->realised->policy_object,
 			 sizeof(policies->realised->policy_object), "%s", saved.object);

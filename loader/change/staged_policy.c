@@ -20,6 +20,7 @@
 #include "common/base/log.h"
 #include "loader/state/vports.h"
 #include "loader/change/policies.h"
+#include "loader/vms/withheld_labels.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/pins/view_pins.h"
 #include "policy/language/rule_ids.h"
@@ -167,6 +168,11 @@ static int load_for_vports(struct realised *realised, const struct policy *polic
 	if (r < 0)
 		return r;
 	return staged_tables_load(realised, policy, vports, nr, tables, errors);
+}
+
+const struct policy *staged_policy_parsed(void)
+{
+	return staged.policy;
 }
 
 int staged_policy_dry_run(struct realised *realised, struct arena *arena,
@@ -426,8 +432,10 @@ static int realise_staged_policy(struct realised *realised, const struct policy 
 				 struct policy_errors *errors)
 {
 	struct staged_tables tables = {};
-	int r = load_for_vports(realised, policy, &tables, errors);
+	int r;
 
+	withheld_labels_reveal(realised, policy);
+	r = load_for_vports(realised, policy, &tables, errors);
 	if (r == 0)
 		r = staged_tables_put(realised, &tables);
 	if (r < 0) {

@@ -35,6 +35,8 @@ int staged_policy_report(struct realised *realised, struct arena *arena,
 int staged_policy_dry_run(struct realised *realised, struct arena *arena,
 			  const struct dated_policy *texts, struct ending_flows *ending,
 			  struct policy_errors *errors);
+/* Returns the staged policy, or NULL. */
+const struct policy *staged_policy_parsed(void);
 /* Returns 1, or 0 if there was no staged policy. */
 int staged_policy_discard(struct realised *realised);
 

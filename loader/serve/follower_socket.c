@@ -23,6 +23,7 @@
 #include "loader/change/staged_policy.h"
 #include "policy/language/model.h"
 #include "loader/serve/request.h"
+#include "loader/vms/withheld_labels.h"
 
 /* ---- Admission ------------------------------------------------------------------------------- */
 
@@ -137,53 +138,6 @@ int follower_socket_open(struct rpc_socket *socket, const char *run_dir)
 
 /* ---- The followers' parts -------------------------------------------------------------------- */
 
-static void note_tested_keys(struct string_set *keys, const struct tag_expr *tag)
-{
-	if (tag->key)
-		string_set_add(keys, tag->key);
-	list_for_each (child, &tag->children)
-		note_tested_keys(keys, *child);
-}
-
-static void note_operand_keys(struct string_set *keys, const struct operand_list *operands)
-{
-	list_for_each (operand, operands)
-		if (operand->kind == OPERAND_TAG)
-			note_tested_keys(keys, operand->tag);
-}
-
-static void note_rule_keys(struct string_set *keys, const struct rule *rule)
-{
-	note_operand_keys(keys, &rule->from);
-	note_operand_keys(keys, &rule->to);
-	note_operand_keys(keys, &rule->applied_to);
-	for (size_t i = 0; i < rule_nr_compared(rule); i++)
-		string_set_add(keys, rule_compared_key(rule, i));
-}
-
-/* A follower must not leave these labels out, however many a guest has. */
-static struct string_list operators_tested_tags(struct arena *arena, const struct policy *policy)
-{
-	_cleanup_dict_ struct string_set keys = {};
-
-	list_for_each (group, &policy->groups) {
-		if (!(*group)->built_in && file_is_followed((*group)->place.file))
-			continue;
-		note_operand_keys(&keys, &(*group)->members);
-		note_operand_keys(&keys, &(*group)->exceptions);
-	}
-	list_for_each (tier, &policy->tiers) {
-		if (file_is_followed((*tier)->place.file))
-			continue;
-		note_operand_keys(&keys, &(*tier)->applied_to);
-		list_for_each (rule, &(*tier)->rules)
-			note_rule_keys(&keys, *rule);
-	}
-	list_for_each (assertion, &policy->assertions)
-		note_rule_keys(&keys, *assertion);
-	return dict_sorted_keys(arena, &keys);
-}
-
 /* The follower of Proxmox VE must not dissolve these address spaces. */
 static struct string_map scoped_groups(struct arena *arena, const struct group_members *members)
 {
@@ -213,8 +167,8 @@ static int count_changes(const struct dfwd_request *request, struct arena *arena
 	(void)arguments;
 	if (host)
 		result->host = arena_strdup(arena, host);
-	if (request->d->realised.policy)
-		result->tested_tags = operators_tested_tags(arena, request->d->realised.policy);
+	result->tested_tags =
+		withheld_labels_wanted(&request->d->realised, staged_policy_parsed(), arena);
 	result->scoped_groups = scoped_groups(arena, &request->d->realised.members);
 	saved_generations_read(db, &saved);
 	result->generation = saved.active;

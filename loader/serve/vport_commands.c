@@ -15,6 +15,7 @@
 #include "loader/host/lockout.h"
 #include "loader/change/moves.h"
 #include "loader/change/remote_vports.h"
+#include "loader/change/staged_policy.h"
 #include "loader/change/vms.h"
 #include "loader/change/vport_list.h"
 #include "loader/state/vports.h"
@@ -23,6 +24,7 @@
 #include "loader/serve/request.h"
 #include "loader/serve/vport_commands.h"
 #include "loader/vms/vm_edit.h"
+#include "loader/vms/withheld_labels.h"
 #include "libdfw/store/vports.h"
 
 static int no_such_vport(const char *name)
@@ -313,6 +315,23 @@ static int set_vport(struct edit *edit)
 	return 0;
 }
 
+/* A policy may have begun to test a label since the follower has chosen the tags. */
+static int edit_with_labels(struct edit *edit, int (*handler)(struct edit *edit))
+{
+	const struct vport_edit_arguments *arguments = edit->arguments;
+	const struct string_map *labels = &arguments->platform->labels;
+	const struct vport *vport;
+	int r;
+
+	edit->json = withheld_labels_complete(&edit->d->realised, staged_policy_parsed(),
+					      edit->arena, edit->json, labels);
+	r = handler(edit);
+	vport = vports_find(&edit->d->vports, arguments->target.name);
+	if (r >= 0 && vport && arguments->update.tags && !arguments->target.dry_run)
+		withheld_labels_keep(&edit->d->vports, vport, labels);
+	return r;
+}
+
 /* Stands in for DFWD_SERVES(), since dfwd's answer is not yet the result of these two operations:
  * the caller makes that by reading the vport from the kernel. */
 static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
@@ -335,7 +354,9 @@ static int serve_edit(struct dfwd *d, const json_t *json, struct reply *reply,
 		arguments.platform = arena_new(&arena, struct platform_write, 1);
 	if (r == 0)
 		r = vport_check_etag(d, &arguments.target);
-	if (r == 0)
+	if (r == 0 && arguments.platform && !arguments.platform->closes)
+		r = edit_with_labels(&edit, handler);
+	else if (r == 0)
 		r = handler(&edit);
 	if (r >= 0)
 		reply->result = record_encode(vport_edit_answer, &edit.answer);

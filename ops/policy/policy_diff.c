@@ -8,6 +8,7 @@
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/inventory.h"
 #include "libdfw/model/policy/policy_members.h"
+#include "libdfw/model/policy/tested_tags.h"
 #include "libdfw/model/policy/zones.h"
 #include "libdfw/store/members.h"
 #include "common/base/dict.h"
@@ -490,6 +491,10 @@ static int diff_variant(const struct dfw_context *context, struct arena *arena,
 		texts[side].bundle =
 			bundle_with_followed(arena, &shared[side].bundle, &variant->parts);
 	r = read_and_compare(context, arena, arguments, texts, inventory, &pair, result);
+	if (r == 0)
+		result->unknown_labels = tested_tags_unknown(arena, pair.policies[SIDE_BEFORE],
+							     pair.policies[SIDE_AFTER],
+							     inventory->vports, inventory->nr);
 	if (r == 0 && inventory->any_stopped)
 		r = add_changes_while_stopped(context, arena, arguments, texts, inventory,
 					      &result->changes);

@@ -127,6 +127,9 @@ RECORD_DECLARE(dns_guard_change, DNS_GUARD_CHANGE_FIELDS);
 	F(boolean, flows_complete, TENANT, "false: more flows would end, or a host is missing") \
 	F(string_list, profiles, TENANT,                                                        \
 	  "names of the vports whose profile has other settings in B", .refers_to = REF_VPORT)  \
+	F(string_list, unknown_labels, VIEWER,                                                  \
+	  "labels of containers that only B tests; the changes lack what these decide",         \
+	  .omit_empty = true)                                                                   \
 	F(u64, nr_vports, VIEWER, "number of all vports")                                       \
 	F(optional_string, lockout, TENANT,                                                     \
 	  "why the lockout check would refuse B; missing: it would not", .omit_empty = true)    \

@@ -272,12 +272,13 @@ RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 TYPE_DECLARE(tag_changes, struct string_map);
 
 /* What a follower says of the guest whose settings it writes. */
-#define PLATFORM_WRITE_FIELDS(F)                                                           \
-	F(string_list, macs, OPERATOR,                                                     \
-	  "of all NICs; a guest that has none of its old ones is new", .omit_empty = true) \
-	F(boolean, has_lasting_id, OPERATOR, "it is the same guest, whatever its MACs",    \
-	  .omit_empty = true)                                                              \
-	F(boolean, closes, OPERATOR, "the follower keeps the vport in quarantine",         \
+#define PLATFORM_WRITE_FIELDS(F)                                                                   \
+	F(string_list, macs, OPERATOR,                                                             \
+	  "of all NICs; a guest that has none of its old ones is new", .omit_empty = true)         \
+	F(boolean, has_lasting_id, OPERATOR, "it is the same guest, whatever its MACs",            \
+	  .omit_empty = true)                                                                      \
+	F(string_map, labels, OPERATOR, "the guest's labels that are no tags", .omit_empty = true) \
+	F(boolean, closes, OPERATOR, "the follower keeps the vport in quarantine",                 \
 	  .omit_empty = true)
 RECORD_DECLARE(platform_write, PLATFORM_WRITE_FIELDS);
 

@@ -16,6 +16,7 @@
 	"build: allow in service tcp 81 applied-to tag \"container:build\"\n"
 
 static struct follow follow;
+static const char *listed_labels; /* the setting `labels`, or NULL */
 static struct played_container *const first = engine.containers, *const second = first + 1;
 
 /* ---- The HTTP client ------------------------------------------------------------------------- */
@@ -67,6 +68,9 @@ static void restart(void)
 	follow = (struct follow)FOLLOW_INIT;
 	follow.instance = host->instance;
 	follow.reader = readers[engine.kind];
+	if (listed_labels)
+		*list_push(&follow.arena, &follow.settings) =
+			(struct string_entry){"labels", listed_labels};
 	CHECK(follow.reader->open(&follow, &follow.state) == 0);
 }
 
@@ -266,6 +270,8 @@ static void test_modes(void)
 	}
 	TEST("a label may be any text")
 	{
+		listed_labels = "*";
+		restart();
 		starts_anew(first, "a",
 			    engine_text("web', 'a=b': 'x\\ny\\u0000', 'c': '%0400d", 0));
 		CHECK(follows(1) && is_open(first, WEB_PORT));
@@ -299,6 +305,59 @@ static void test_many_labels(void)
 		starts_anew(first, "a", labels);
 		CHECK(follows(1));
 		CHECK(has_tags("a", "'label:short': 'x', 'dfw-labels': 'selected'"));
+	}
+	listed_labels = NULL;
+	restart();
+}
+
+static bool tells_of(const char *command, const char *text)
+{
+	return dfwctl(command) >= 0 && strstr(printed, text);
+}
+
+#define ZONE_DENIAL "z: drop in to tag \"label:zone\"=SECRET\n"
+
+static void test_withheld_labels(void)
+{
+	TEST("a label that no rule tests is in no tag and no log")
+	{
+		starts_anew(first, "a", "web', 'zone': 'SECRET', 'team.name': 'blue");
+		CHECK(follows(1) && is_open(first, WEB_PORT));
+		CHECK(has_tags("a", "'label:role': 'web', 'dfw-labels': 'selected'"));
+		CHECK(!tells_of("-j vport list", "SECRET"));
+		CHECK(tells_of("-j audit", "label:role") && !strstr(printed, "SECRET"));
+	}
+	TEST("a dry run does not reveal it, and a diff says that it cannot judge it")
+	{
+		CHECK(writes(POLICY_FILE, "z: drop in to tag \"label:zone\"\n" RULES));
+		CHECK(does("policy apply --dry-run " POLICY_FILE));
+		CHECK(shows("policy diff active " POLICY_FILE,
+			    "not judged: containers show label:zone"));
+		CHECK(!tells_of("-j vport list", "SECRET"));
+	}
+	TEST("a new denial by that label holds at once, although the follower does not run")
+	{
+		CHECK(dfwd_restarts());
+		CHECK(enforces(ZONE_DENIAL RULES));
+		CHECK(!is_open(first, WEB_PORT));
+		CHECK(follows(1) && !is_open(first, WEB_PORT));
+	}
+	TEST("the tag ends with its rule, and returns with a rollback")
+	{
+		CHECK(enforces(RULES));
+		CHECK(follows(1) && is_open(first, WEB_PORT));
+		CHECK(!tells_of("-j vport list", "SECRET"));
+		CHECK(does("policy rollback") && !is_open(first, WEB_PORT));
+		CHECK(enforces(RULES));
+	}
+	TEST("the operator lists further labels")
+	{
+		listed_labels = "app, team.*";
+		restart();
+		CHECK(follows(1) && has_tags("a", "'label:team.name': 'blue'"));
+		CHECK(!strstr(printed, "SECRET"));
+		listed_labels = NULL;
+		restart();
 	}
 }
 
@@ -585,11 +644,14 @@ static void test_engine(enum engine_kind kind)
 	if (kind == DOCKER) {
 		test_modes();
 		test_many_labels();
+		test_withheld_labels();
 		test_builds();
 	} else if (kind == PODMAN) {
 		test_reuse();
 		test_outages();
 	} else {
+		listed_labels = "env, tier";
+		restart();
 		test_projects();
 	}
 	TEST("the vports go with their containers")

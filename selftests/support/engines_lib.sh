@@ -138,13 +138,13 @@ engine_stop() { kill "$ENGINE_PID" && until_true 60 not is_child "$ENGINE_PID"; 
 
 follow() {
     $EXEC nsenter --net="/run/netns/$HOST" "$BUILD/dfw-follow" -i "$ID" "$@" "$ENGINE" \
-        "socket=$SOCKET"
+        "socket=$SOCKET" labels=site,plan
 }
 # The daemon has the capability of its service, and one more to reach INSIDE.
 follower_start() {
     background follower nsenter --net="/run/netns/$HOST" \
         setpriv --bounding-set=-all,+dac_override,+sys_ptrace \
-        "$BUILD/dfw-follow" -i "$ID" -v "$ENGINE" "socket=$SOCKET"
+        "$BUILD/dfw-follow" -i "$ID" -v "$ENGINE" "socket=$SOCKET" labels=site,plan
     FOLLOWER=$LAST
 }
 follower_stop() { kill "$FOLLOWER" && wait "$FOLLOWER"; }
