@@ -59,5 +59,15 @@ bundled() {
         ! grep -Ff secrets out && ! grep "dfwctl: unknown" out
 }
 it "a bundle has the policy and the vports, and no secret" bundled
+without_free_text() {
+    apply_on a --comment TEXT1 <<<'default allow # TEXT2
+web: allow in to tag app="we#b" service http comment "TEXT3 \" # TEXT4" # TEXT5' &&
+        runs vport set vm1 --tag 'app=we#b,note=TEXT6' && runs quarantine vm1 --comment TEXT7 &&
+        runs block 192.0.2.4 --comment TEXT8 && runs -j audit && printed TEXT7 &&
+        runs doctor --bundle && tar -xOf dfw-bundle.tar.gz >out &&
+        printed '"app": "we#b"' && printed 'tag app="we#b" service http' &&
+        printed '"action": "quarantine"' && ! grep 'TEXT[0-9]' out
+}
+it "...nor comments, nor tags that no rule tests" without_free_text
 bundled_alone() { host_die a && runs doctor --bundle b && tar -xOf b >out && printed 10.78.0.1; }
 it "it needs no daemon" bundled_alone

@@ -29,18 +29,19 @@ static void note_rule_keys(struct string_set *keys, const struct rule *rule)
 		string_set_add(keys, rule_compared_key(rule, i));
 }
 
-void tested_tags_add(struct string_set *keys, const struct policy *policy)
+static void note_policy_keys(struct string_set *keys, const struct policy *policy,
+			     bool of_followers)
 {
 	if (!policy)
 		return;
 	list_for_each (group, &policy->groups) {
-		if (!(*group)->built_in && file_is_followed((*group)->place.file))
+		if (!of_followers && !(*group)->built_in && file_is_followed((*group)->place.file))
 			continue;
 		note_operand_keys(keys, &(*group)->members);
 		note_operand_keys(keys, &(*group)->exceptions);
 	}
 	list_for_each (tier, &policy->tiers) {
-		if (file_is_followed((*tier)->place.file))
+		if (!of_followers && file_is_followed((*tier)->place.file))
 			continue;
 		note_operand_keys(keys, &(*tier)->applied_to);
 		list_for_each (rule, &(*tier)->rules)
@@ -48,6 +49,16 @@ void tested_tags_add(struct string_set *keys, const struct policy *policy)
 	}
 	list_for_each (assertion, &policy->assertions)
 		note_rule_keys(keys, *assertion);
+}
+
+void tested_tags_add(struct string_set *keys, const struct policy *policy)
+{
+	note_policy_keys(keys, policy, false);
+}
+
+void tested_tags_add_all(struct string_set *keys, const struct policy *policy)
+{
+	note_policy_keys(keys, policy, true);
 }
 
 /* A label that one container shows is listed by the operator, or the policy tests it. */

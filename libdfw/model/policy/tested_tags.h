@@ -8,6 +8,8 @@
 /* Adds the keys of the tags that a policy tests, outside the followers' parts. `policy` may be
  * NULL. */
 void tested_tags_add(struct string_set *keys, const struct policy *policy);
+/* Likewise, with the followers' parts. */
+void tested_tags_add_all(struct string_set *keys, const struct policy *policy);
 /* Returns the keys of the labels that only the policy `after` tests, and that some of the vports
  * may have without showing them. */
 struct string_list tested_tags_unknown(struct arena *arena, const struct policy *before,
