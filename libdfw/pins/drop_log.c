@@ -195,9 +195,10 @@ void drop_log_close(struct drop_log *log)
 }
 
 /* `sequence` is 0 during the write, so a reader can detect a torn copy. */
-void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
-		  const char *name, const struct dfw_packet_event *packet, bool harmless)
+void drop_log_add(struct drop_log *log, const struct event_view *view, bool harmless)
 {
+	const struct dfw_packet_event *packet = view->packet;
+	const char *name = view->name;
 	uint64_t sequence = atomic_load_explicit(&log->file->last, memory_order_relaxed) + 1;
 	const uint32_t position =
 		fair_ring_take(log->positions, owner_of(&packet->event, harmless));
@@ -207,9 +208,10 @@ void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, cons
 
 	__atomic_store_n(&record->sequence, 0, __ATOMIC_RELAXED);
 	atomic_thread_fence(memory_order_release);
-	record->time_us = time_us;
-	snprintf(record->vport, sizeof(record->vport), "%s", vport);
-	snprintf(record->rule, sizeof(record->rule), "%s", rule);
+	record->time_us = view->time_us;
+	record->identity = view->identity;
+	snprintf(record->vport, sizeof(record->vport), "%s", view->vport);
+	snprintf(record->rule, sizeof(record->rule), "%s", view->rule);
 	memcpy(record->name, kept ? name + bytes - kept : "", kept + 1);
 	if (kept < bytes)
 		memset(record->name, '.', 3);
@@ -389,6 +391,7 @@ int drop_describe(struct arena *arena, const struct drop_record *record, struct 
 		.packet = packet,
 		.time_us = record->time_us,
 		.vport = record->vport,
+		.identity = record->identity,
 		.rule = record->rule,
 		.name = record->name,
 		.sequence = record->sequence,

@@ -19,7 +19,7 @@
 
 #define DROP_LOG_FILE	 "drops"
 #define DROP_LOG_RECORDS 16384
-#define DROP_NAME_LEN	 112
+#define DROP_NAME_LEN	 104
 
 struct drop_record {
 	uint64_t sequence; /* the record's number, from 1; 0: unused, or being written */
@@ -28,10 +28,12 @@ struct drop_record {
 	char rule[DFW_RULE_NAME_LEN]; /* "": the packet was dropped before any rule */
 	/* the requested host name; a truncated one begins with "..." */
 	char name[DROP_NAME_LEN];
+	uint64_t identity; /* of the guest, see guest_identity.h */
 	struct dfw_packet_event packet;
 };
 
 struct drop_log;
+struct event_view;
 
 /* Opens the file. Creates and preallocates it if it is missing or has another layout. Returns 0, or
  * a negative errno with *log NULL. */
@@ -40,10 +42,9 @@ int drop_log_create(const char *path, struct drop_log **log);
 void drop_log_close(struct drop_log *log);
 
 /* Records a drop. A full log overwrites the oldest record of the vport that has the most, so a
- * flood evicts only its own records. `rule` may be "", and `name` NULL. `harmless` marks the normal
+ * flood evicts only its own records. The view must have a packet. `harmless` marks the normal
  * traffic of IPv6 autoconfiguration, and frames that are meant for other machines. */
-void drop_log_add(struct drop_log *log, int64_t time_us, const char *vport, const char *rule,
-		  const char *name, const struct dfw_packet_event *packet, bool harmless);
+void drop_log_add(struct drop_log *log, const struct event_view *view, bool harmless);
 
 /* Sets `used` to the address that a VM's packet claims, which is 0.0.0.0 for ARP in another MAC's
  * name. Returns the reason that its drop has if the VM may not use that address. */

@@ -68,7 +68,9 @@ RECORD_DECLARE(flow_delta, FLOW_DELTA_FIELDS);
 	  "counts the events that the host has published, or the drops that it has recorded",     \
 	  .omit_empty = true)                                                                     \
 	F(string, vport, TENANT, "name of the vport", .omit_empty = true, .refers_to = REF_VPORT, \
-	  .subject = true)
+	  .subject = true)                                                                        \
+	F(string, identity, VIEWER, "tells the vport's guest from others that have had its name", \
+	  .omit_empty = true)
 RECORD_DECLARE(event_head, EVENT_HEAD_FIELDS);
 
 /* A packet, or a flow's first packet, and its verdict. A tenant sees the name of any rule that has

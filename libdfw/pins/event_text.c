@@ -8,6 +8,7 @@
 
 #include "common/base/addr.h"
 #include "libdfw/pins/event_records.h"
+#include "libdfw/model/vports/guest_identity.h"
 #include "libdfw/pins/event_text.h"
 #include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
@@ -236,12 +237,15 @@ size_t event_json(const struct event_view *view, char bytes[EVENT_TEXT_LEN])
 	const struct dfw_event *event = view->event;
 	uint8_t type = event->type < ARRAY_SIZE(kinds) ? event->type : DFW_EVENT_NONE;
 	struct text_buffer text = {.bytes = bytes};
-	char time[EVENT_TIME_LEN], mac[MAC_TEXT_LEN];
+	char time[EVENT_TIME_LEN], mac[MAC_TEXT_LEN], identity[GUEST_IDENTITY_LEN];
 	const struct wire_packet wire = event_headers(view);
 
 	append_text(&text, "%c {\"time\":\"%s\",\"event\":\"%s\",\"seq\":%llu,\"vport\":\"%s\"",
 		    kinds[type].topic, event_time(view->time_us, time), kinds[type].name,
 		    (unsigned long long)view->sequence, view->vport);
+	if (view->identity)
+		append_text(&text, ",\"identity\":\"%s\"",
+			    guest_identity_format(view->identity, identity));
 	if (view->network)
 		append_text(&text, ",\"network\":\"%s\"", view->network);
 	append_text(&text, ",\"direction\":\"%s\"", direction_name(event_direction(event)));

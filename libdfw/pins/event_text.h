@@ -20,8 +20,9 @@ struct event_view {
 	const struct dfw_asked_name *asked;    /* the name of a refused DNS query, or NULL */
 	int64_t time_us;		       /* since 1970, UTC */
 	const char *vport;
-	const char *rule; /* "": none, or unknown */
-	const char *name; /* the host name that the VM has asked for, in ASCII; NULL or "": none */
+	uint64_t identity; /* of its guest, see guest_identity.h; 0: unknown */
+	const char *rule;  /* "": none, or unknown */
+	const char *name;  /* the host name that the VM has asked for, in ASCII; NULL or "": none */
 	uint64_t sequence;
 	const char *network;		/* NULL: none */
 	uint32_t ifindex;		/* of the vport's device; 0: none, or unknown */

@@ -33,7 +33,7 @@ struct logged_vport {
 	struct policy_vport vport; /* name, tags, networks and exclusive addresses */
 	char mac[MAC_TEXT_LEN];	   /* its first MAC; empty if it has none */
 	const char *host;	   /* the host that has the vport; NULL: this one */
-	const char *vm_id;	   /* NULL in a vport that was read from the database */
+	const char *vm_id;	   /* empty if the database does not have it */
 	const struct policy_prefix *prefixes;
 	size_t nr_prefixes;
 	uint8_t uuid[16];

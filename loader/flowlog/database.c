@@ -151,11 +151,13 @@ static int64_t store_vport(struct flow_db *database, struct logged_vport *vport)
 
 		*list_push(&arena, &tags) = (struct string_entry){tag->key, tag->value};
 	}
-	db_get_int(database->db, &vport->id,
-		   "INSERT INTO vports (name, mac, tags, last, uuid) VALUES (?, ?, ?, ?, ?)"
-		   " ON CONFLICT DO UPDATE SET tags = ?3, last = ?4 RETURNING id",
-		   DB_TEXT(vport->vport.name), DB_TEXT(vport->mac), DB_RECORD(string_map, &tags),
-		   DB_INT(database->now), DB_BLOB(vport->uuid, sizeof(vport->uuid)));
+	db_get_int(
+		database->db, &vport->id,
+		"INSERT INTO vports (name, mac, tags, last, uuid, vm_id) VALUES (?, ?, ?, ?, ?, ?)"
+		" ON CONFLICT DO UPDATE SET tags = ?3, last = ?4, vm_id = ?6 RETURNING id",
+		DB_TEXT(vport->vport.name), DB_TEXT(vport->mac), DB_RECORD(string_map, &tags),
+		DB_INT(database->now), DB_BLOB(vport->uuid, sizeof(vport->uuid)),
+		DB_TEXT(vport->vm_id));
 	return vport->id;
 }
 
@@ -473,7 +475,8 @@ struct scan_marks *flow_db_resume(const char *path, bool new_datapath)
 struct logged_vport *flow_db_vport(struct flow_db *database, struct arena *arena, int64_t id)
 {
 	_cleanup_query_ struct db_query query = db_query(
-		database->db, "SELECT name, mac, tags, uuid FROM vports WHERE id = ?", DB_INT(id));
+		database->db, "SELECT name, mac, tags, uuid, vm_id FROM vports WHERE id = ?",
+		DB_INT(id));
 	struct logged_vport *vport = arena_new(arena, struct logged_vport, 1);
 	struct string_map tags = {};
 	struct policy_tag *list;
@@ -484,6 +487,7 @@ struct logged_vport *flow_db_vport(struct flow_db *database, struct arena *arena
 		snprintf(vport->mac, sizeof(vport->mac), "%s", db_text(&query, 1));
 		db_record(&query, 2, string_map, arena, &tags);
 		db_copy_blob(&query, 3, vport->uuid, sizeof(vport->uuid));
+		vport->vm_id = arena_strdup(arena, db_text(&query, 4));
 	}
 	note_error(database, query.error);
 	list = arena_new(arena, struct policy_tag, tags.nr + 1);

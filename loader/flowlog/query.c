@@ -9,6 +9,7 @@
 #include "ops/flows/filter.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/policy/policy_members.h"
+#include "libdfw/model/vports/guest_identity.h"
 #include "libdfw/model/vports/tag_label.h"
 #include "ops/rpc/instance.h"
 #include "libdfw/pins/drop_log.h"
@@ -305,6 +306,14 @@ static const struct logged_vport *successor_of(const struct answering *a,
 	return now;
 }
 
+static bool is_same_guest(const struct logged_vport *stored, const struct logged_vport *now)
+{
+	if (memcmp(stored->uuid, now->uuid, sizeof(now->uuid)) == 0)
+		return true;
+	return guest_identity(stored->uuid, stored->vm_id, stored->mac) ==
+	       guest_identity(now->uuid, now->vm_id, now->mac);
+}
+
 /* Returns the tag or group under which the query sums the vport, or NULL if it stands alone. */
 static struct end_label *shared_label(struct answering *a, const struct policy_vport *vport)
 {
@@ -342,6 +351,9 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 		return known;
 	stored = flow_db_vport(a->database, &a->arena, id);
 	now = successor_of(a, stored);
+	/* A tenant's query has `at`. A name and a MAC do not make the history its own. */
+	if (now && a->query->at && !is_same_guest(stored, now))
+		now = NULL;
 	vport = now ? &now->vport : &stored->vport;
 	known = arena_new(&a->arena, struct known_vport, 1);
 	known->name = vport->name;

@@ -269,14 +269,15 @@ static uint8_t logged_reason(const struct vports *vports, const struct dfw_packe
 static void take_drop(void *part, const struct event_view *view)
 {
 	const struct drop_recorder *recorder = part;
+	struct event_view logged = *view;
 	struct dfw_packet_event packet;
 
 	if (!drops || !view->packet || view->event->reason == DFW_REASON_PASSED)
 		return;
 	packet = *view->packet;
 	packet.event.reason = logged_reason(recorder->vports, &packet);
-	drop_log_add(drops, view->time_us, view->vport, view->rule, view->name, &packet,
-		     is_harmless(recorder, &packet));
+	logged.packet = &packet;
+	drop_log_add(drops, &logged, is_harmless(recorder, &packet));
 }
 
 /* Linux answers for a new address on all NICs of its VM. */

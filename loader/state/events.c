@@ -9,6 +9,7 @@
 
 #include <dfw/name.h>
 
+#include "libdfw/model/vports/guest_identity.h"
 #include "libdfw/pins/event_text.h"
 #include "loader/state/events.h"
 #include "loader/state/listener.h"
@@ -161,6 +162,7 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 	}
 	if (vport) {
 		view.vport = vport->spec->name;
+		view.identity = guest_identity_of_spec(vport->spec);
 		view.ifindex = vport->ifindex;
 		view.network = network_of_vlan(vport->spec->networks, vport->spec->nr_networks,
 					       event->key.vlan);
@@ -182,8 +184,12 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 void events_publish(struct events *events, enum event_kind kind, struct event_record event)
 {
 	const char topic = kind == EVENT_KIND_ADDRESS ? EVENT_TOPIC_ADDRESS : EVENT_TOPIC_DAEMON;
-	char time[EVENT_TIME_LEN];
+	const struct vport *vport = vports_find(events->vports, string_or(event.head.vport, ""));
+	char time[EVENT_TIME_LEN], identity[GUEST_IDENTITY_LEN];
 
+	if (vport)
+		event.head.identity =
+			guest_identity_format(guest_identity_of_spec(vport->spec), identity);
 	event.head.time = event_time(event_time_us(monotonic_ns()), time);
 	event.head.kind = kind;
 	EACH_LISTENER(events, at)

@@ -346,7 +346,9 @@ int read_flow_log(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0)
 		return r;
-	request.query.at = NULL; /* the hosts do not need this list, which may be long */
+	/* The list may be long, and the hosts only need to know that there is one. */
+	if (arguments->at)
+		request.query.at = arena_new(arena, struct string_list, 1);
 	r = gather_flow_log(context, arena, &request, least_s, &log);
 	if (r < 0)
 		return r;

@@ -8,6 +8,7 @@
 #include "server/access/redact.h"
 #include "ops/flows/flow_log_records.h"
 #include "ops/policy/policy_records.h"
+#include "libdfw/pins/event_records.h"
 #include "selftests/unit/bundles.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "policy/edit/part_text.h"
@@ -382,6 +383,78 @@ static void test_shares(void)
 	}
 }
 
+/* ---- Records --------------------------------------------------------------------------------- */
+
+static bool editor_reads(const char *operation, const char *wanted)
+{
+	_cleanup_json_ json_t *reply = NULL;
+
+	CHECK_EQ(access_call(&(struct dfw_context){.instance = "t"}, &editor, operation,
+			     json_object(), &reply),
+		 DFW_DONE);
+	free(printed);
+	printed = json_dumps(reply, JSON_COMPACT);
+	return strstr(printed, wanted);
+}
+
+/* Returns the last drop at vm1 as `watch` would have reported it. */
+static struct event_record last_drop(void)
+{
+	struct event_record event = {};
+	json_t *drops;
+
+	CHECK(does("-j drops --vport vm1 --last 1"));
+	drops = arena_take_json(&arena, json_within(printed));
+	CHECK_EQ(record_decode(event_record, json_array_get(drops, 0), &arena, &event), 0);
+	return event;
+}
+
+static bool editor_gets_event(struct event_record event)
+{
+	_cleanup_json_ json_t *visible = NULL;
+
+	CHECK_EQ(scope_read_active(&scope, "t"), 0);
+	visible = redact_value(&scope, &type_event_record, &arena, &event);
+	return visible != NULL;
+}
+
+/* Makes vm1 anew, and lets a peer knock at its closed port. */
+static bool is_replaced(const char *options, uint16_t port)
+{
+	return does("vport del vm1") && adds_vport(1, options) && !reaches(9, 1, port) &&
+	       soon_shows("drops --vport vm1", text(":%u", port));
+}
+
+static void test_records(void)
+{
+	struct event_record event;
+
+	TEST("an editor reads no record of an earlier VM, even of one with the same name and MAC")
+	{
+		CHECK(activates(OWN "{ }\n" OTHER "{ }"));
+		CHECK(is_replaced("--tag t=b", 7001));
+		event = last_drop();
+		CHECK(is_replaced("--tag t=a", 7002));
+		CHECK(shows("flow history", "7001"));
+		CHECK(editor_reads("drops", "\"dport\":7002") &&
+		      !strstr(printed, "\"dport\":7001"));
+		CHECK(editor_reads("flow-history", "\"dport\":7002") &&
+		      !strstr(printed, "\"dport\":7001"));
+		CHECK(editor_gets_event(last_drop()) && !editor_gets_event(event));
+	}
+	TEST("a platform's guest keeps its records when it gets a new vport, and no other gets "
+	     "them")
+	{
+		CHECK(is_replaced("--tag t=a --vm-id x/1", 7003));
+		CHECK(is_replaced("--tag t=a --vm-id x/1", 7004));
+		CHECK(editor_reads("drops", "\"dport\":7003"));
+		CHECK(editor_reads("flow-history", "\"dport\":7003"));
+		CHECK(is_replaced("--tag t=a --vm-id x/2", 7005));
+		CHECK(!editor_reads("drops", "\"dport\":7003"));
+		CHECK(!editor_reads("flow-history", "\"dport\":7003"));
+	}
+}
+
 int main(void)
 {
 	host_begin();
@@ -393,6 +466,7 @@ int main(void)
 	test_requests();
 	test_results();
 	test_shares();
+	test_records();
 	scope_free(&scope);
 	return host_end();
 }

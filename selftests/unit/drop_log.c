@@ -3,6 +3,7 @@
 #include <unistd.h>
 
 #include "libdfw/pins/drop_log.h"
+#include "libdfw/pins/event_text.h"
 #include "selftests/unit/check.h"
 #include "common/base/util.h"
 
@@ -17,12 +18,13 @@ struct tally {
 
 static void add(uint32_t slot, size_t nr)
 {
+	const struct dfw_packet_event packet = {.event.slot = slot};
 	char name[16];
+	const struct event_view view = {.packet = &packet, .time_us = 1, .vport = name, .rule = ""};
 
 	snprintf(name, sizeof(name), "vm%u", slot);
 	while (nr--)
-		drop_log_add(drops, 1, name, "", NULL,
-			     &(struct dfw_packet_event){.event.slot = slot}, false);
+		drop_log_add(drops, &view, false);
 }
 
 static int count(const struct drop_record *record, void *data)

@@ -63,12 +63,25 @@ static bool is_independent_of_traffic(const struct flow_log_gap *gap)
 	}
 }
 
+/* Whether the drop or event is about the guest that has this vport of the tenant now. */
+static bool is_of_own_guest(const struct scope *scope, const struct event_head *head)
+{
+	const struct scope_vport *vport = scope_find_vport(scope, head->vport);
+
+	if (!vport || !vport->own)
+		return false;
+	/* The news of a deletion has nothing but the name. */
+	if (head->kind == EVENT_KIND_VPORT && !string_or(head->identity, "")[0])
+		return true;
+	return string_list_has(&vport->identities, head->identity);
+}
+
 /* A tenant sees the events of its own vports, and notes about the stream itself. */
 static bool is_own_event(const struct scope *scope, const struct event_record *event)
 {
 	const struct event_record only_note = {.note = event->note};
 
-	if (scope_has_vport(scope, event->head.vport))
+	if (is_of_own_guest(scope, &event->head))
 		return true;
 	return event->note && record_equal(event_record, event, &only_note);
 }
@@ -112,6 +125,8 @@ static bool is_for_tenant(const struct scope *scope, const struct value_type *ty
 		return is_independent_of_traffic(value);
 	if (type == &type_event_record)
 		return is_own_event(scope, value);
+	if (type == &type_logged_drop)
+		return is_of_own_guest(scope, &((const struct logged_drop *)value)->head);
 	if (type == &type_audit_entry)
 		return is_own_change(scope, ((const struct audit_entry *)value)->who);
 	if (type == &type_policy_revision)

@@ -5,6 +5,7 @@
  *
  * A tier is confined if its applied-to limits it to some vports. */
 #include "ops/policy/revisions.h"
+#include "libdfw/model/vports/guest_identity.h"
 #include "libdfw/store/vports.h"
 #include "policy/address_list.h"
 #include "server/access/scope.h"
@@ -358,6 +359,8 @@ static void remember_vport(struct scope *scope, const struct vport_spec *spec, b
 		*list_push(arena, &scope->vports) = vport;
 	}
 	vport->own = vport->own && own;
+	*list_push(arena, &vport->identities) = guest_identity_format(
+		guest_identity_of_spec(spec), arena_alloc(arena, GUEST_IDENTITY_LEN));
 	vport->tags.nr = 0;
 	for (size_t i = 0; vport->own && i < spec->nr_tags; i++)
 		*list_push(arena, &vport->tags) = (struct string_entry){

@@ -42,7 +42,8 @@ struct scope_object {
 struct scope_vport {
 	const char *name;
 	bool own;
-	struct string_map tags; /* filled in only if the vport is the editor's */
+	struct string_list identities; /* of the guests that have such a vport now */
+	struct string_map tags;	       /* filled in only if the vport is the editor's */
 };
 
 /* Set `user`, zero the rest, and call scope_read(). */

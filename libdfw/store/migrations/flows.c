@@ -3,5 +3,7 @@
 #include "libdfw/store/migrations/migrations.h"
 
 const struct db_migration flow_db_migrations[] = {
+	/* 5: the identity of a vport's guest */
+	{.sql = "ALTER TABLE vports ADD COLUMN vm_id TEXT"},
 	{},
 };
