@@ -7,6 +7,7 @@
 #include "common/base/addr.h"
 #include "common/base/dict.h"
 #include "common/base/log.h"
+#include "libdfw/model/vports/tag_syntax.h"
 #include "libdfw/model/vports/vport.h"
 #include "policy/language/model.h"
 #include "policy/tag_values.h"
@@ -76,6 +77,7 @@ static int take_scalar(const struct asset_reader *reader, const json_t *value,
 			"%.64s is not a text; for an object, name a member, as in %.64s.name",
 			cell->column, cell->column);
 	cell->exists = cell->is_spelt_right = true;
+	text = tag_trim(reader->arena, text);
 	if (text[0])
 		*list_push(reader->arena, &cell->values) = text;
 	return 0;
@@ -169,13 +171,9 @@ static struct string_list split_values(struct arena *arena, const struct string_
 
 	list_for_each (value, values)
 		for (char *rest = arena_strdup(arena, *value); rest;) {
-			char *piece = strsep(&rest, separators);
-			size_t length;
+			const char *piece = tag_trim(arena, strsep(&rest, separators));
 
-			piece += strspn(piece, " ");
-			for (length = strlen(piece); length && piece[length - 1] == ' '; length--)
-				piece[length - 1] = '\0';
-			if (length)
+			if (piece[0])
 				*list_push(arena, &pieces) = piece;
 		}
 	return pieces;
@@ -229,11 +227,13 @@ static int read_asset_addresses(struct asset_reader *reader, const char *column,
 static int add_asset_tag(const struct asset_reader *reader, struct asset *asset, const char *key,
 			 const char *value)
 {
-	_cleanup_spec_ struct vport_spec *spec = must_have(calloc(1, sizeof(*spec)));
-	const int r = spec_add_tag(spec, key, value);
+	struct string_entry parsed;
+	const int r = tag_parse(reader->arena, key, value, &parsed);
 
 	if (r < 0)
 		return refuse_row(reader, "%s", failure_text(r));
+	key = parsed.key;
+	value = parsed.value;
 	if (begins_with(key, OWN_PREFIX))
 		return refuse_row(reader, "the tag %.64s belongs to dfw itself", key);
 	if (asset->tags.nr == SPEC_TAGS)

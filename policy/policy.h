@@ -289,8 +289,8 @@ struct space_address {
 #define POLICY_AMBIGUOUS_NAME "(ambiguous)"
 
 /* Begins the name under which a machine outside is listed among the vports. It is never `here`.
- * Selectors mean it by its tags, by a network that it was given, and by a pattern with this prefix.
- * `any-vport` means it only in a rule with `same` or `different`. */
+ * Selectors mean it by its tags, by a network that it was given, by `vm`, and by a `vport` pattern
+ * with this prefix. `any-vport` means it only in a rule with `same` or `different`. */
 #define POLICY_MACHINE "machine/"
 
 static inline bool name_is_machine(const char *name)
@@ -348,11 +348,22 @@ struct policy_vport {
 	size_t nr_networks;
 	const uint64_t *spaces; /* the address spaces in which its addresses count */
 	size_t nr_spaces;	/* 0 means that the vport is only in DFW_SPACE_DEFAULT */
+	const char *vm;		/* see vport_vm_name(), which has the default for NULL and "" */
 };
 
 static inline bool vport_is_machine(const struct policy_vport *vport)
 {
 	return vport->name && name_is_machine(vport->name);
+}
+
+/* Returns the name by which `vm` selects the vport. It may end with a POLICY_ALIAS suffix. */
+static inline const char *vport_vm_name(const struct policy_vport *vport)
+{
+	if (vport->vm && vport->vm[0])
+		return vport->vm;
+	if (vport_is_machine(vport))
+		return vport->name + strlen(POLICY_MACHINE);
+	return vport->name;
 }
 
 static inline size_t vport_nr_spaces(const struct policy_vport *vport)

@@ -40,6 +40,8 @@ void *arena_alloc(struct arena *arena, size_t bytes) __attribute__((returns_nonn
 /* Returns a NUL-terminated copy of the bytes. */
 void *arena_copy(struct arena *arena, const void *data, size_t bytes);
 char *arena_strdup(struct arena *arena, const char *text);
+/* Returns a copy whose ASCII letters are in lower case. */
+char *arena_lower(struct arena *arena, const char *text);
 char *arena_printf(struct arena *arena, const char *format, ...)
 	__attribute__((format(printf, 2, 3)));
 char *arena_vprintf(struct arena *arena, const char *format, va_list arguments)

@@ -182,9 +182,9 @@ const char *check_share(const char *value)
 
 const char *check_vm(const char *value)
 {
-	if (!value[0] || vport_name_valid(value))
+	if (!value[0] || vm_name_valid(value))
 		return NULL;
-	return "is not a valid VM name: letters, digits, '_', '-' and ':', at most 63";
+	return "is not valid: " VM_NAME_RULE;
 }
 
 const char *check_vm_id(const char *value)
@@ -196,7 +196,7 @@ const char *check_vm_id(const char *value)
 
 const char *check_vm_or_nic(const char *value)
 {
-	if (vm_id_valid(value))
+	if (vm_id_valid(value) || vm_name_valid(value))
 		return NULL;
 	return check_vport(value);
 }

@@ -124,7 +124,7 @@ static void add_vport(struct container_draft *draft, const struct container_nic 
 		.routes = nic->routes,
 		.has_own_ips = nic->has_own_ips,
 		.ifindex = nic->migrates ? 0 : device->ifindex,
-		.settings.vm = nic_vport_name(arena, draft->container->name, 0),
+		.settings.vm = guest_vm_name(arena, draft->container->name),
 		.settings.dev = device->name,
 		.settings.macs = strings_of(arena, nic->mac),
 		.settings.ips = strings_new(arena),

@@ -8,6 +8,7 @@
 #include "common/base/clock.h"
 #include "common/base/file.h"
 #include "follow/core/files.h"
+#include "libdfw/model/vports/vm.h"
 
 #define MAX_SCANS 20
 /* mtime may have a resolution of seconds, so files this recent are always reread */
@@ -152,18 +153,21 @@ unsigned long platform_file_version(const struct platform_file *file)
 	return file->version;
 }
 
-const char *nic_vport_name(struct arena *arena, const char *machine, unsigned int nic)
+const char *guest_vm_name(struct arena *arena, const char *guest)
 {
-	char *name;
+	char *name = arena_printf(arena, "%.63s", *guest ? guest : "_");
 
-	if (!*machine)
-		machine = "_";
-	if (nic == 0)
-		name = arena_printf(arena, "%.63s", machine);
-	else
-		name = arena_printf(arena, "%.59s:%u", machine, nic);
 	for (char *letter = name; *letter; letter++)
-		if (!isalnum((unsigned char)*letter) && !strchr("-:", *letter))
+		if (!isalnum((unsigned char)*letter) && !strchr(".-:", *letter))
 			*letter = '_';
 	return name;
+}
+
+const char *nic_vport_name(struct arena *arena, const char *machine, unsigned int nic)
+{
+	const char *name = vm_name_without_dots(arena, guest_vm_name(arena, machine));
+
+	if (nic == 0)
+		return name;
+	return arena_printf(arena, "%.59s:%u", name, nic);
 }

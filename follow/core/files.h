@@ -42,5 +42,7 @@ unsigned long platform_file_version(const struct platform_file *file);
 
 /* Returns the name of the vport for a machine's NIC; the first NIC has the number 0. */
 const char *nic_vport_name(struct arena *arena, const char *machine, unsigned int nic);
+/* Returns the guest's name with '_' for each character that the name of a VM cannot have. */
+const char *guest_vm_name(struct arena *arena, const char *guest);
 
 #endif

@@ -273,7 +273,7 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 						 "no guard can block its NIC %s until that has a "
 						 "vport: install the hook",
 						 mac));
-		settings.vm = nic_vport_name(arena, reader->name, 0);
+		settings.vm = guest_vm_name(arena, reader->name);
 		*list_push(arena, &reader->object->vports) = (struct wanted_vport){
 			.id = id,
 			.name = nic_vport_name(arena, reader->name, nic),

@@ -40,7 +40,7 @@ static void put_lxc_nic(struct follow *follow, struct arena *arena, struct lxc_n
 			     .networks = strings_new(arena),
 			     .tags = arena_new(arena, struct string_map, 1),
 			     .profile = profile,
-			     .vm = nic_vport_name(arena, nic->container, 0)},
+			     .vm = guest_vm_name(arena, nic->container)},
 	};
 	follow_put(follow, arena_printf(arena, "%s/%u", nic->container, nic->number), &object);
 }

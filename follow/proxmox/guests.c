@@ -446,7 +446,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.settings.networks =
 			strings_of(arena, pve_vnet_network(arena, cluster->sdn, bridge)),
 		.settings.tags = tags.tags,
-		.settings.vm = nic_vport_name(arena, name, 0),
+		.settings.vm = guest_vm_name(arena, name),
 		.settings.profile = cluster->profile,
 	};
 	if (cluster->only_ipam)

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks the names of instances and vports. */
+/* Checks the names of instances, vports and VMs. */
 #include <errno.h>
 #include <string.h>
 
@@ -39,4 +39,9 @@ int instance_name_check(const char *name)
 bool vport_name_valid(const char *name)
 {
 	return name_valid_with(name, "_-:", DFW_VPORT_NAME_LEN);
+}
+
+bool vm_name_valid(const char *name)
+{
+	return name_valid_with(name, "._-:", DFW_VPORT_NAME_LEN);
 }

@@ -13,4 +13,9 @@ int instance_name_check(const char *name);
 /* Whether the name fits DFW_VPORT_NAME_LEN, and has only letters, digits, '_', '-' and ':'. */
 bool vport_name_valid(const char *name);
 
+#define VM_NAME_RULE \
+	"the name of a VM or machine has 1 to 63 letters, digits, '.', '_', '-' and ':'"
+/* Whether a VM or a machine outside can have this name, see VM_NAME_RULE. */
+bool vm_name_valid(const char *name);
+
 #endif

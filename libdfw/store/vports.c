@@ -82,8 +82,10 @@ static void list_vm_keys(const json_t *vport, struct string_set *keys)
 	record_decode(vm_record, json_object_get(vport, "record"), &arena, &record);
 	if (vm_record_overrides(&arena, &record).nr)
 		add_key(keys, KEY_OVERRIDES);
-	if (name[0])
+	if (name[0]) {
 		add_key(keys, KEY_VM "%s" KEY_END, name);
+		add_key(keys, KEY_VM "%s" KEY_END, vm_name_without_dots(&arena, name));
+	}
 	if (id[0])
 		add_key(keys, KEY_VM "%s" KEY_END, id);
 }
@@ -362,6 +364,15 @@ static void select_by_pattern(struct vport_selection *selection, const char *pat
 		select_by_name(selection, pattern);
 }
 
+/* A vport without the name of a VM is a VM of its own name. */
+static void select_by_vm_pattern(struct vport_selection *selection, const struct operand *operand)
+{
+	const int length = operand->nocase ? 0 : literal_length(operand->pattern);
+
+	add_key(&selection->key_prefixes, KEY_NAME "%.*s", length, operand->pattern);
+	add_key(&selection->key_prefixes, KEY_VM "%.*s", length, operand->pattern);
+}
+
 /* Returns the term of an "and" to search the index by. Any one term finds all matches, but a
  * negated one would select all vports. */
 static const struct tag_expr *first_positive_child(const struct tag_expr *expr)
@@ -374,7 +385,7 @@ static const struct tag_expr *first_positive_child(const struct tag_expr *expr)
 
 static void select_by_expression(struct vport_selection *selection, const struct tag_expr *expr)
 {
-	if (expr->kind == TAG_NOT) {
+	if (expr->kind == TAG_NOT || expr->nocase) {
 		selection->all = true;
 	} else if (expr->kind == TAG_AND) {
 		select_by_expression(selection, first_positive_child(expr));
@@ -405,6 +416,9 @@ static void select_by_list(struct vport_selection *selection, const struct opera
 			break;
 		case OPERAND_VPORT:
 			select_by_pattern(selection, operand->pattern);
+			break;
+		case OPERAND_VM:
+			select_by_vm_pattern(selection, operand);
 			break;
 		case OPERAND_NETWORK:
 			select_by_network(selection, operand->pattern);

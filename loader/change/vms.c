@@ -317,7 +317,7 @@ struct quarantined_vm_list vms_quarantined(const struct vport_editor *editor, st
 			if (!quarantine_covers(one, nic))
 				continue;
 			*list_push(arena, &vm.vports) = nic->vport;
-			if (!streq(nic->vm, one->vm))
+			if (!vm_is_called(nic->vm, one->vm))
 				vm.new_name = nic->vm;
 		}
 		record_copy(quarantined_vm, arena, list_push(arena, &list), &vm);

@@ -28,6 +28,7 @@ static struct logged_vport *copy_vport(struct arena *arena, const struct policy_
 					      arena_strdup(arena, from->tags[i].value)};
 	copy->vport = (struct policy_vport){
 		.name = arena_strdup(arena, from->name),
+		.vm = arena_strdup(arena, vport_vm_name(from)),
 		.tags = tags,
 		.nr_tags = from->nr_tags,
 		.addresses = arena_copy(arena, from->addresses,

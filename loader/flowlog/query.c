@@ -216,7 +216,9 @@ static const char *first_group(const struct answering *a, const struct group_que
  * differ. */
 static size_t usefulness(const struct tag_use *use)
 {
-	if (strcmp(use->key, "app") == 0 || strcmp(use->key, "role") == 0)
+	if (tag_names_application(use->key))
+		return SIZE_MAX / 2 + use->vports;
+	if (strcmp(use->key, "role") == 0)
 		return 8 * use->vports;
 	if (use->values.nr < 2)
 		return 0;

@@ -7,6 +7,7 @@
 #include "ops/status/problems.h"
 #include "ops/status/proxmox_node.h"
 #include "common/base/clock.h"
+#include "loader/realise/look_alikes.h"
 #include "loader/serve/dfwd.h"
 #include "common/base/file.h"
 #include "loader/change/covered_vports.h"
@@ -228,6 +229,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.covered = covered_vports_now(&d->editor, arena),
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
 		.overridden = vm_notices_overridden(d->instance.db, arena),
+		.look_alikes = look_alikes_list(realised, arena),
 		.missed = vm_notices_missed(d->instance.db, arena),
 		.without_address = list_without_address(d, arena),
 		.address_conflicts = addresses.conflicts,

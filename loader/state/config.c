@@ -9,6 +9,7 @@
 
 #include "common/base/addr.h"
 #include "loader/state/config.h"
+#include "libdfw/model/vports/tag_syntax.h"
 #include "common/base/file.h"
 #include "common/base/json.h"
 #include "loader/kernel/nft.h"
@@ -130,19 +131,18 @@ static int set_profile(struct config_reader *reader, char *value)
 
 static int add_tag(struct config_reader *reader, char *value)
 {
-	char *equals = strchr(value, '=');
-	char *tag = equals ? skip_blanks(equals + 1) : NULL;
+	struct vport_spec *template = reader->pattern->template;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_entry tag;
+	int r = tag_parse_text(&arena, value, &tag);
 
-	if (!equals)
-		return config_error(reader, value, "\"%s\": a tag is written KEY=VALUE", value);
-	*equals = '\0';
-	cut_blanks(value);
-	for (size_t i = 0; i < reader->pattern->template->nr_tags; i++)
-		if (strcmp(reader->pattern->template->tags[i].key, value) == 0)
-			return config_error(reader, value, "the tag \"%s\" is given already",
-					    value);
-	if (spec_add_tag(reader->pattern->template, value, tag) < 0)
-		return config_error(reader, value, "not a tag, or one too many");
+	if (r < 0)
+		return config_error(reader, value, "%s", failure_text(r));
+	if (tags_get(template->tags, template->nr_tags, tag.key))
+		return config_error(reader, value, "the tag \"%s\" is given already", tag.key);
+	r = spec_add_tag(template, tag.key, tag.value);
+	if (r < 0)
+		return config_error(reader, value, "%s", failure_text(r));
 	return 0;
 }
 

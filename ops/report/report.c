@@ -42,12 +42,12 @@ static void list_own_vports(struct reporting *work)
 	}
 }
 
-/* Lists the keys in the report. Returns `app` if a vport has that tag, or else the most common. */
+/* Lists the keys in the report. Returns the application's, or else the most common. */
 static const char *survey_tag_keys(const struct reporting *work)
 {
 	struct string_list keys = {};
 	const char *best = "vport";
-	size_t most = 0, run = 0;
+	size_t most = 0, run = 0, rank;
 
 	list_for_each (own, &work->vports)
 		for (size_t i = 0; i < own->vport->nr_tags; i++)
@@ -60,12 +60,14 @@ static const char *survey_tag_keys(const struct reporting *work)
 		if (!run && work->report->keys.nr < MAX_KEYS)
 			*list_push(work->arena, &work->report->keys) =
 				arena_strdup(work->arena, keys.items[i]);
-		if (++run > most) {
-			most = run;
+		run++;
+		rank = tag_names_application(keys.items[i]) ? keys.nr + run : run;
+		if (rank > most) {
+			most = rank;
 			best = keys.items[i];
 		}
 	}
-	return string_list_has(&keys, "app") ? "app" : best;
+	return best;
 }
 
 static bool has_zone(const struct report_zone_list *zones, const char *name)

@@ -60,6 +60,8 @@
 	  "list --vport VPORT`") \
 	X(SETTING_OVERRIDDEN, "setting-overridden", false, \
 	  "hand the setting back, or change it on the platform; see `dfwctl vm show VM`") \
+	X(TAG_LOOK_ALIKE, "tag-look-alike", true, \
+	  "correct the tag where it was set, or let the policy test both spellings with `nocase`") \
 	X(SETTINGS_MISSED, "settings-missed", false, \
 	  "give the VM the settings that it should have, and run `dfwctl vm forget VM`") \
 	X(VPORT_MONITORING, "vport-monitoring", false, \

@@ -255,6 +255,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->vport), PROBLEM_RULE_GAP, "%s", one->text);
 	list_for_each (one, &dfwd->overridden)
 		add_problem(about(at, one->key), PROBLEM_SETTING_OVERRIDDEN, "%s", one->value);
+	list_for_each (one, &dfwd->look_alikes)
+		add_problem(about(at, one->key), PROBLEM_TAG_LOOK_ALIKE, "%s", one->value);
 	list_for_each (one, &dfwd->missed)
 		add_problem(about(at, one->key), PROBLEM_SETTINGS_MISSED, "%s", one->value);
 	list_for_each (one, &dfwd->without_address)

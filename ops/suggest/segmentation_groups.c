@@ -205,7 +205,7 @@ static void make_groups(struct grouper *grouper, struct partition parts, struct 
 
 /* ---- Choosing the tags ----------------------------------------------------------------------- */
 
-/* Returns the value in its most common letter case, or NULL. */
+/* Returns the node's value, or NULL. */
 static const char *usual_value(const struct tag_key *key, const struct traffic_node *node)
 {
 	const struct tag_label *value = key->values[node->id];
@@ -601,9 +601,6 @@ static const char *tag_problem_of(const struct grouper *grouper, const struct tr
 		if (!written)
 			*list_push(arena, &problems) =
 				arena_printf(arena, "the key %s is spelt differently", key);
-		else if (!streq(written, value->text))
-			*list_push(arena, &problems) = arena_printf(
-				arena, "%s=%s differs from %s in case", key, written, value->text);
 		if (value->similar)
 			*list_push(arena, &problems) =
 				arena_printf(arena, "%s=%s resembles %s, but is kept apart", key,
@@ -687,7 +684,7 @@ static void take_tags(struct grouper *grouper, struct node_group *group,
 		list_for_each (key, keys)
 			if ((*key)->values[(*member)->id] == (*key)->values[first])
 				*list_push(grouper->arena, &written) =
-					tag_as_written(grouper->arena, *member, (*key)->label.text);
+					tag_as_written(*member, (*key)->label.text);
 		if (written.nr == keys->nr && group->tags.nr < MAX_SPELLINGS &&
 		    !has_group_tags(*member, group))
 			*list_push(grouper->arena, &group->tags) = written;

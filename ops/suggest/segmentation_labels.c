@@ -5,6 +5,7 @@
 
 #include "ops/suggest/segmentation_labels.h"
 #include "common/base/util.h"
+#include "libdfw/model/vports/tag_label.h"
 #include "common/base/word_list.h"
 
 #define MAX_TAG_KEYS	  32
@@ -18,24 +19,24 @@
 
 /* ---- Tags ------------------------------------------------------------------------------------ */
 
-static char *in_lower_case(struct arena *arena, const char *text)
-{
-	char *copy = arena_strdup(arena, text);
-
-	for (char *at = copy; *at; at++)
-		*at = (char)tolower((unsigned char)*at);
-	return copy;
-}
-
+/* Returns the key in lower case, or its short synonym: it tells what such a tag usually means. */
 static const char *normal_key(struct arena *arena, const char *text)
 {
-	const char *key = in_lower_case(arena, text);
-
-	if (streq(key, "environment"))
-		return "env";
-	if (streq(key, "application"))
+	if (tag_names_application(text))
 		return "app";
-	return key;
+	if (strcasecmp(text, "environment") == 0)
+		return "env";
+	return arena_lower(arena, text);
+}
+
+/* Returns a text that is equal for a key and its synonym. Keys that differ in case stay apart. */
+static const char *key_identity(const char *text)
+{
+	if (streq(text, "environment"))
+		return "env";
+	if (streq(text, "application"))
+		return "app";
+	return text;
 }
 
 /* Returns the table's object of this name. A new one has `bytes` of zeroes. */
@@ -56,9 +57,7 @@ static void count_spelling(struct arena *arena, struct hash_table *spellings,
 
 	label->uses++;
 	++*uses;
-	/* Lower case wins a tie. */
-	if (*uses > label->uses_of_text ||
-	    (*uses == label->uses_of_text && streq(text, in_lower_case(arena, text)))) {
+	if (*uses >= label->uses_of_text) {
 		label->uses_of_text = *uses;
 		label->text = text;
 	}
@@ -74,14 +73,12 @@ static int compare_label_uses(const void *a, const void *b)
 	return strcmp(x->text, y->text);
 }
 
-struct string_entry tag_as_written(struct arena *arena, const struct traffic_node *node,
-				   const char *key)
+struct string_entry tag_as_written(const struct traffic_node *node, const char *key)
 {
 	struct string_entry written = {key, string_map_get(&node->end.tags, key)};
 
 	list_for_each (tag, &node->end.tags)
-		if (!written.value && strncasecmp(tag->key, key, 1) == 0 &&
-		    streq(normal_key(arena, tag->key), normal_key(arena, key)))
+		if (!written.value && streq(key_identity(tag->key), key_identity(key)))
 			written = *tag;
 	return written;
 }
@@ -89,21 +86,19 @@ struct string_entry tag_as_written(struct arena *arena, const struct traffic_nod
 static void collect_values(const struct segmentation *graph, struct tag_key *key)
 {
 	struct arena *arena = graph->arena;
-	struct hash_table labels = {}, spellings = {};
+	struct hash_table labels = {};
 
 	key->values = arena_new(arena, struct tag_label *, graph->nodes.nr + 1);
 	list_for_each (node, &graph->nodes) {
-		const char *text = tag_as_written(arena, *node, key->label.text).value;
+		const char *text = tag_as_written(*node, key->label.text).value;
 		struct tag_label *value;
 
 		if (!text)
 			continue;
-		value = object_named(arena, &labels, in_lower_case(arena, text), sizeof(*value));
-		/* A deleted vport's tags come from the hosts' flow logs, which are not trusted. Use
-		 * its spelling only if there is no other; existing vports come first in the
-		 * list. */
-		if (!(*node)->end.gone || !value->text)
-			count_spelling(arena, &spellings, value, text);
+		value = object_named(arena, &labels, text, sizeof(*value));
+		value->text = text;
+		if (!(*node)->end.gone || !value->uses)
+			value->uses++;
 		key->values[(*node)->id] = value;
 	}
 }
@@ -117,7 +112,8 @@ struct fleet_keys collect_tag_keys(const struct segmentation *graph)
 	list_for_each (vport, &graph->vports) {
 		list_for_each (tag, &(*vport)->end.tags) {
 			const char *normal = normal_key(arena, tag->key);
-			struct tag_key *key = object_named(arena, &by_name, normal, sizeof(*key));
+			struct tag_key *key =
+				object_named(arena, &by_name, key_identity(tag->key), sizeof(*key));
 
 			if (!key->label.uses)
 				*list_push(arena, &all) = key;
@@ -208,6 +204,9 @@ struct string_map tags_of_replicas(struct arena *arena, const struct policy_vpor
 struct tag_key *find_tag_key(struct arena *arena, const struct fleet_keys *keys, const char *text)
 {
 	list_for_each (key, keys)
+		if (streq(key_identity((*key)->label.text), key_identity(text)))
+			return *key;
+	list_for_each (key, keys)
 		if (streq(normal_key(arena, (*key)->label.text), normal_key(arena, text)))
 			return *key;
 	return NULL;
@@ -257,10 +256,12 @@ void find_similar_values(const struct segmentation *graph, const struct tag_key 
 		for (size_t i = 0; i < MIN(values.nr, MAX_COMMON_VALUES) && !(*value)->similar;
 		     i++) {
 			const struct tag_label *common = values.items[i];
+			const bool is_rare = common->uses >= 3 * (*value)->uses;
 
-			if (common->uses < 3 * (*value)->uses)
+			if (common == *value)
 				break;
-			if (resembles((*value)->text, common->text))
+			if (strcasecmp((*value)->text, common->text) == 0 ||
+			    (is_rare && resembles((*value)->text, common->text)))
 				(*value)->similar = common;
 		}
 	}
@@ -362,7 +363,7 @@ const char **find_name_stems(const struct segmentation *graph)
 	bool keeps_inner_number;
 
 	list_for_each (node, &graph->nodes) {
-		char *name = in_lower_case(arena, (*node)->end.name);
+		char *name = arena_lower(arena, (*node)->end.name);
 		const char *number = last_number(name);
 		size_t *uses = object_named(arena, &last_words, last_word(name), sizeof(*uses));
 
@@ -381,7 +382,7 @@ const char **find_name_stems(const struct segmentation *graph)
 	keeps_inner_number = key_confines_traffic(graph, &inner);
 
 	list_for_each (node, &graph->nodes) {
-		char *name = in_lower_case(arena, (*node)->end.name);
+		char *name = arena_lower(arena, (*node)->end.name);
 		char *word = last_word(name), *number = last_number(name);
 		const char *rest = number + strspn(number, DIGITS);
 		const size_t *uses = hash_table_find_name(&last_words, word);

@@ -6,7 +6,7 @@
 
 #include "ops/suggest/segmentation.h"
 
-/* A tag's key or value. Spellings that differ only in case are the same label. */
+/* A tag's key or value. A key and its synonym are the same label. */
 struct tag_label {
 	const char *text; /* the most common spelling */
 	size_t uses;
@@ -37,9 +37,8 @@ bool key_names_scope(const char *key);
 struct string_map tags_of_replicas(struct arena *arena, const struct policy_vport *vport);
 /* Returns the key with this text or another spelling of it, or NULL. */
 struct tag_key *find_tag_key(struct arena *arena, const struct fleet_keys *keys, const char *text);
-/* Returns the node's tag with any spelling of this key. The value is NULL if there is none. */
-struct string_entry tag_as_written(struct arena *arena, const struct traffic_node *node,
-				   const char *key);
+/* Returns the node's tag with this key or its synonym. The value is NULL if there is none. */
+struct string_entry tag_as_written(const struct traffic_node *node, const char *key);
 /* Sets `similar` for the values that look like a misspelling or an abbreviation of another. That
  * is only good for a remark, since "preprod" and "prod" look alike, too. */
 void find_similar_values(const struct segmentation *graph, const struct tag_key *key);

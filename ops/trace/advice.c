@@ -92,7 +92,7 @@ static int take_replica_tags(const struct vport_spec *spec, void *data)
 
 static bool is_test_of(const struct tag_expr *test, const struct string_map *tags)
 {
-	return test->kind == TAG_EQUALS && !test->pattern &&
+	return test->kind == TAG_EQUALS && !test->pattern && !test->nocase &&
 	       streq(string_map_get(tags, test->key), test->value);
 }
 

@@ -65,6 +65,7 @@ ENUM_DECLARE(vport_state);
 
 #define VPORT_GRANT_FIELDS(F)                                                \
 	F(string, name, TENANT, "name of the vport", .refers_to = REF_VPORT) \
+	F(string, vm, TENANT, "name of its VM", .omit_empty = true)          \
 	F(string_map, tags, TENANT, "the tags that it may have")             \
 	F(string_list, macs, TENANT, "its MAC addresses")                    \
 	F(string_list, ips, TENANT, "its IP addresses and prefixes")         \

@@ -213,7 +213,7 @@ const char *tenant_value_in(struct tenant_values *values, const struct operand_l
 
 		if (operand->kind == OPERAND_TAG)
 			text = value_in_tags(values, operand->tag);
-		else if (operand->kind == OPERAND_VPORT)
+		else if (operand->kind == OPERAND_VPORT || operand->kind == OPERAND_VM)
 			text = value_in_name(values, operand->pattern);
 		else if (operand->kind == OPERAND_GROUP)
 			text = value_in_group(values, operand->group);

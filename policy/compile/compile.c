@@ -394,6 +394,8 @@ static void append_tag(struct arena *arena, struct characters *out, const struct
 			 expr->pattern ? '*' : ':');
 		append_text(arena, out, head);
 		append_text(arena, out, expr->text);
+		if (expr->nocase)
+			append_text(arena, out, "~");
 		return;
 	}
 	append_text(arena, out, marks[expr->kind]);
@@ -431,6 +433,9 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 		text = tag_text(compiler, operand->tag);
 	} else if (operand->kind == OPERAND_VPORT) {
 		text = arena_printf(&compiler->scratch, "*%s", operand->pattern);
+	} else if (operand->kind == OPERAND_VM) {
+		text = arena_printf(&compiler->scratch, "%c%s", operand->nocase ? '~' : '=',
+				    operand->pattern);
 	} else if (operand->kind == OPERAND_NETWORK) {
 		text = arena_printf(&compiler->scratch, "%%%s", operand->pattern);
 	} else if (operand->range) {

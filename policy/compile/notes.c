@@ -110,6 +110,9 @@ static void look_at_members(struct notes *notes, const struct operand_list *list
 		else if (operand->kind == OPERAND_VPORT)
 			errors_add(notes->errors, &operand->place, "no vport is called '%s'",
 				   operand->pattern);
+		else if (operand->kind == OPERAND_VM)
+			errors_add(notes->errors, &operand->place, "no VM is called '%s'",
+				   operand->pattern);
 	}
 }
 

@@ -16,6 +16,7 @@
 static void code_vport(struct codec *codec, struct policy_vport *vport)
 {
 	codec_string(codec, &vport->name);
+	codec_optional_string(codec, &vport->vm);
 	codec_array(codec, vport->tags, vport->nr_tags);
 	for (size_t i = 0; i < vport->nr_tags; i++) {
 		struct policy_tag *tag = (struct policy_tag *)&vport->tags[i];

@@ -13,14 +13,19 @@ struct vport_indices {
 	LIST_OF(uint32_t);
 };
 
-static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
+static void index_in(struct arena *arena, struct hash_table *index, const char *key, size_t vport)
 {
-	struct vport_indices *list = hash_table_find_name(&vports->by_tag, key);
+	struct vport_indices *list = hash_table_find_name(index, key);
 
 	if (!list)
-		list = hash_table_add_name(vports->arena, &vports->by_tag, key,
-					   arena_new(vports->arena, struct vport_indices, 1));
-	*list_push(vports->arena, list) = (uint32_t)vport;
+		list = hash_table_add_name(arena, index, key,
+					   arena_new(arena, struct vport_indices, 1));
+	*list_push(arena, list) = (uint32_t)vport;
+}
+
+static void index_tag(struct vport_bitmaps *vports, const char *key, size_t vport)
+{
+	index_in(vports->arena, &vports->by_tag, key, vport);
 }
 
 /* Indexes the vport by "KEY=VALUE". Most vports share these texts, so only a new one is stored. */
@@ -113,6 +118,43 @@ const struct policy_vport *vport_bitmaps_init(struct vport_bitmaps *vports, stru
 	return NULL;
 }
 
+static void index_lower_tag(struct vport_bitmaps *vports, const struct policy_tag *tag,
+			    size_t vport)
+{
+	struct arena *arena = vports->arena;
+	const char *key = arena_lower(arena, tag->key), *whole = arena_lower(arena, tag->value);
+	char value[TAG_VALUE_BYTES];
+
+	index_in(arena, &vports->by_lower_tag, key, vport);
+	index_in(arena, &vports->by_lower_tag, arena_printf(arena, "%s=%s", key, whole), vport);
+	for (const char *rest = tag_values(whole); tag_next_value(&rest, value);)
+		index_in(arena, &vports->by_lower_tag, arena_printf(arena, "%s=%s", key, value),
+			 vport);
+}
+
+/* Returns the vports with this "key" or "key=value" in any case, or NULL. */
+static const struct vport_indices *find_tag_nocase(struct vport_bitmaps *vports, const char *text)
+{
+	for (size_t i = 0; !vports->has_lower_tags && i < vports->nr; i++)
+		for (size_t j = 0; j < vports->items[i].nr_tags; j++)
+			index_lower_tag(vports, &vports->items[i].tags[j], i);
+	vports->has_lower_tags = true;
+	return hash_table_find_name(&vports->by_lower_tag, arena_lower(vports->arena, text));
+}
+
+/* Returns the NICs of the VMs with this name in any case, or NULL. */
+static const struct vport_indices *find_vm_nocase(struct vport_bitmaps *vports, const char *name)
+{
+	for (size_t i = 0; !vports->has_lower_vms && i < vports->nr; i++) {
+		char *lower = arena_lower(vports->arena, vport_vm_name(&vports->items[i]));
+
+		*strchrnul(lower, POLICY_ALIAS) = '\0';
+		index_in(vports->arena, &vports->by_lower_vm, lower, i);
+	}
+	vports->has_lower_vms = true;
+	return hash_table_find_name(&vports->by_lower_vm, arena_lower(vports->arena, name));
+}
+
 static uint64_t *new_bitmap(struct vport_bitmaps *vports)
 {
 	return arena_alloc(vports->arena, vports->words * sizeof(uint64_t));
@@ -132,31 +174,51 @@ static uint64_t *scratch_bitmap(struct vport_bitmaps *vports, size_t level)
 /* ---- Patterns -------------------------------------------------------------------------------- */
 
 /* In the functions below, `meter` may be NULL. */
-static bool pattern_matches(const char *pattern, const char *text, struct meter *meter)
+static bool pattern_matches(const char *pattern, const char *text, bool nocase, struct meter *meter)
 {
 	if (meter)
 		meter_add(meter, QUOTA_COMPILE_STEPS, MATCH_STEPS + strlen(pattern) * strlen(text));
-	return fnmatch(pattern, text, 0) == 0;
+	return fnmatch(pattern, text, nocase ? FNM_CASEFOLD : 0) == 0;
 }
 
-/* Matches a vport's name, ignoring a suffix that begins with POLICY_ALIAS. */
-static bool name_matches(const char *pattern, const char *name, struct meter *meter)
+/* Matches a name, ignoring a suffix that begins with POLICY_ALIAS. */
+static bool plain_name_matches(const char *pattern, const char *name, bool nocase,
+			       struct meter *meter)
 {
 	const char *alias = strchr(name, POLICY_ALIAS);
 	char plain[DFW_VPORT_NAME_LEN];
 
-	if (name_is_machine(name) != name_is_machine(pattern))
-		return false;
 	if (alias)
 		snprintf(plain, sizeof(plain), "%.*s", (int)(alias - name), name);
-	return pattern_matches(pattern, alias ? plain : name, meter);
+	return pattern_matches(pattern, alias ? plain : name, nocase, meter);
+}
+
+static bool name_matches(const char *pattern, const char *name, struct meter *meter)
+{
+	return name_is_machine(name) == name_is_machine(pattern) &&
+	       plain_name_matches(pattern, name, false, meter);
+}
+
+/* A vport that protects a host belongs to no VM. */
+static bool vm_matches(const struct operand *operand, const struct policy_vport *vport,
+		       struct meter *meter)
+{
+	return plain_name_matches(operand->pattern, vport_vm_name(vport), operand->nocase, meter) &&
+	       !tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
+}
+
+static bool is_same_text(const struct tag_expr *expr, const char *wanted, const char *text)
+{
+	if (expr->nocase)
+		return strcasecmp(wanted, text) == 0;
+	return strcmp(wanted, text) == 0;
 }
 
 static bool value_matches(const struct tag_expr *expr, const char *value, struct meter *meter)
 {
 	if (expr->pattern)
-		return pattern_matches(expr->value, value, meter);
-	return !expr->value || strcmp(expr->value, value) == 0;
+		return pattern_matches(expr->value, value, expr->nocase, meter);
+	return !expr->value || is_same_text(expr, expr->value, value);
 }
 
 /* Whether one of the vport's tags matches a leaf of a tag expression. */
@@ -168,7 +230,7 @@ static bool has_tag(const struct policy_vport *vport, const struct tag_expr *exp
 		const struct policy_tag *tag = &vport->tags[i];
 		char value[TAG_VALUE_BYTES];
 
-		if (strcmp(tag->key, expr->key) != 0)
+		if (!is_same_text(expr, expr->key, tag->key))
 			continue;
 		if (value_matches(expr, tag->value, meter))
 			return true;
@@ -227,6 +289,43 @@ static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *
 	return bits;
 }
 
+static const uint64_t *vports_of_open_vm_pattern(struct vport_bitmaps *vports,
+						 const struct operand *operand)
+{
+	const char *key = arena_printf(vports->arena, "%d%s", operand->nocase, operand->pattern);
+	uint64_t *bits = hash_table_find_name(&vports->vm_patterns, key);
+
+	if (bits)
+		return bits;
+	bits = new_bitmap(vports);
+	for (size_t i = 0; i < vports->nr; i++)
+		if (vm_matches(operand, &vports->items[i], meter_of_open_pattern(vports)))
+			bitmap_set(bits, i);
+	return hash_table_add_name(vports->arena, &vports->vm_patterns, key, bits);
+}
+
+static const uint64_t *vports_of_vm(struct vport_bitmaps *vports, const struct operand *operand,
+				    const uint64_t *own)
+{
+	uint64_t *bits = scratch_bitmap(vports, 0);
+	const size_t nr = vports->nr;
+
+	if (!strpbrk(operand->pattern, "*?")) {
+		const struct vport_indices *nics = find_vm_nocase(vports, operand->pattern);
+
+		for (size_t i = 0; nics && i < nics->nr; i++)
+			if (vm_matches(operand, &vports->items[nics->items[i]], NULL))
+				bitmap_set(bits, nics->items[i]);
+		return bits;
+	}
+	if (!own)
+		return vports_of_open_vm_pattern(vports, operand);
+	for (size_t i = next_set_bit(own, 0, nr); i < nr; i = next_set_bit(own, i + 1, nr))
+		if (vm_matches(operand, &vports->items[i], vports->meter))
+			bitmap_set(bits, i);
+	return bits;
+}
+
 /* Adds to `bits` those of the listed vports that match a leaf of a tag expression. */
 static void add_tagged(const struct vport_bitmaps *vports, const struct vport_indices *list,
 		       const struct tag_expr *leaf, uint64_t *bits)
@@ -242,20 +341,28 @@ static const uint64_t *vports_of_common_tag(struct vport_bitmaps *vports,
 					    const struct tag_expr *leaf)
 {
 	struct hash_table *cache = leaf->pattern ? &vports->tag_patterns : &vports->common_tags;
-	uint64_t *bits = hash_table_find_name(cache, leaf->text);
+	const char *key = leaf->text;
+	uint64_t *bits;
 
+	if (leaf->nocase) {
+		cache = &vports->nocase_tags;
+		key = arena_printf(vports->arena, "%d%s", leaf->pattern, leaf->text);
+	}
+	bits = hash_table_find_name(cache, key);
 	if (bits)
 		return bits;
 	bits = new_bitmap(vports);
 	add_tagged(vports, list, leaf, bits);
-	return hash_table_add_name(vports->arena, cache, leaf->text, bits);
+	return hash_table_add_name(vports->arena, cache, key, bits);
 }
 
 static const uint64_t *vports_of_leaf(struct vport_bitmaps *vports, const struct tag_expr *leaf,
 				      const uint64_t *own, size_t level)
 {
-	const struct vport_indices *list =
-		hash_table_find_name(&vports->by_tag, leaf->pattern ? leaf->key : leaf->text);
+	const char *text = leaf->pattern ? leaf->key : leaf->text;
+	const struct vport_indices *list = leaf->nocase
+						   ? find_tag_nocase(vports, text)
+						   : hash_table_find_name(&vports->by_tag, text);
 	uint64_t *bits = scratch_bitmap(vports, level);
 	const size_t nr = vports->nr;
 
@@ -351,6 +458,8 @@ static const uint64_t *vports_of_operand(struct vport_bitmaps *vports,
 
 	if (operand->kind == OPERAND_VPORT)
 		return vports_of_name(vports, operand->pattern, own);
+	if (operand->kind == OPERAND_VM)
+		return vports_of_vm(vports, operand, own);
 	if (operand->kind == OPERAND_GROUP)
 		return vports_of_group(vports, operand->group);
 	if (operand->kind == OPERAND_TAG)
@@ -454,6 +563,8 @@ static bool operand_selects(const struct vport_query *query, const struct operan
 		return operand->with_machines || !vport_is_machine(query->vport);
 	case OPERAND_VPORT:
 		return name_matches(operand->pattern, query->vport->name, NULL);
+	case OPERAND_VM:
+		return vm_matches(operand, query->vport, NULL);
 	case OPERAND_NETWORK:
 		for (size_t n = 0; nth_network(query->vport, n); n++)
 			if (network_is_selected(nth_network(query->vport, n), operand->pattern))

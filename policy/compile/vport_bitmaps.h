@@ -22,6 +22,12 @@ struct vport_bitmaps {
 	/* The bitmaps that take long to make, by their text: those of patterns for names, and of
 	 * common tags with and without a pattern. */
 	struct hash_table name_patterns, tag_patterns, common_tags;
+	/* Like `by_tag` in lower case, and the same for the names of VMs. Few policies need them,
+	 * so each is filled at its first use. */
+	struct hash_table by_lower_tag, by_lower_vm;
+	bool has_lower_tags, has_lower_vms;
+	/* The bitmaps of tags with `nocase`, and of patterns for VMs, by their text. */
+	struct hash_table nocase_tags, vm_patterns;
 	LIST_OF(uint64_t *) scratch; /* a bitmap for each level of a tag expression */
 	uint64_t *confined;	     /* the latest result for a delegated tier's selector */
 	/* some vport's name has an '@' suffix, which patterns ignore, so an exact lookup in

@@ -350,6 +350,22 @@ void build_pattern(struct parser *parser, const struct place *place, const char 
 			     DFW_VPORT_NAME_LEN - 1);
 }
 
+void build_vm(struct parser *parser, const struct place *place, const char *pattern,
+	      struct operand *operand)
+{
+	operand->kind = OPERAND_VM;
+	operand->place = *place;
+	operand->pattern = pattern;
+	if (pattern[strspn(pattern, ALPHANUMERIC "._-:*?")])
+		parser_error(parser, place,
+			     "'" SHORT_WORD "' names no VM, it must be letters, digits and . _ "
+			     "- : with * for any letters and ? for one",
+			     pattern);
+	else if (!*pattern || strlen(pattern) >= DFW_VPORT_NAME_LEN)
+		parser_error(parser, place, "the name of a VM is 1 to %d letters long",
+			     DFW_VPORT_NAME_LEN - 1);
+}
+
 static struct tag_expr *tag_new(struct parser *parser, enum tag_operator kind)
 {
 	struct tag_expr *expr = arena_alloc(&parser->policy->arena, sizeof(*expr));

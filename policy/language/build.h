@@ -30,6 +30,8 @@ void build_network(struct parser *parser, const struct place *place, const char 
 		   struct operand *operand);
 void build_pattern(struct parser *parser, const struct place *place, const char *pattern,
 		   struct operand *operand);
+void build_vm(struct parser *parser, const struct place *place, const char *pattern,
+	      struct operand *operand);
 
 struct tag_expr *build_tag(struct parser *parser, const struct place *place, const char *key,
 			   const char *value);

@@ -97,7 +97,7 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token IN "in" OUT "out" FROM "from" TO "to" APPLIED_TO "applied-to" LOG "log" STATELESS "stateless"
 %token ON_CHANGE "on-change" LIMIT "limit" BURST "burst" PER "per" MAX_FLOWS "max-flows"
 %token ANY "any" ANY_VPORT "any-vport" VPORT "vport" TAG "tag" FQDN "fqdn" NOT "not" ONLY "only"
-%token NETWORK "network" SAME "same" DIFFERENT "different"
+%token VM "vm" NOCASE "nocase" NETWORK "network" SAME "same" DIFFERENT "different"
 %token AND "and" OR "or"
 %token TCP "tcp" UDP "udp" SCTP "sctp" ICMP "icmp" ICMP6 "icmp6" PROTOCOL "protocol"
 %token FROM_PORT "from-port" HELPER "helper" SERVER_NAME "server-name"
@@ -106,13 +106,13 @@ static void read_unit(struct source *source, const struct place *place, const ch
 %token TIMEOUT "timeout" UNTIL "until" FOR "for" SCHEDULE "schedule" COMMENT "comment"
 
 %type <text> name reference value value_or_range setting_value helper
-%type <number> direction action log protocol_with_ports protocol_with_types
+%type <number> direction action log nocase protocol_with_ports protocol_with_types
 %type <operand> operand member what
 %type <operands> members member_list whats
 %type <item> item
 %type <items> items item_list services
 %type <ranges> ports sources types type port
-%type <tag> tag tag_and tag_unary
+%type <tag> tag tag_and tag_unary tag_test
 
 %%
 
@@ -266,6 +266,11 @@ operand:
 		$$ = (struct operand){0};
 		build_pattern(PARSER, &@2, $2, &$$);
 	}
+| VM reference nocase
+	{
+		$$ = (struct operand){.nocase = $3};
+		build_vm(PARSER, &@2, $2, &$$);
+	}
 | NETWORK name
 	{
 		$$ = (struct operand){0};
@@ -304,7 +309,20 @@ tag_unary:
   NOT tag_unary		{ $$ = build_tag_not(PARSER, &@1, $2); }
 | TAG tag_unary		{ $$ = $2; }
 | '(' tag ')'		{ $$ = $2; }
-| TAG_KEY WORD		{ $$ = build_tag_pattern(PARSER, &@1, $1, $2); }
+| tag_test nocase
+	{
+		$$ = $1;
+		$$->nocase = $2;
+	}
+;
+
+nocase:
+  %empty		{ $$ = 0; }
+| NOCASE		{ $$ = 1; }
+;
+
+tag_test:
+  TAG_KEY WORD		{ $$ = build_tag_pattern(PARSER, &@1, $1, $2); }
 | TAG_KEY STRING	{ $$ = build_tag(PARSER, &@1, $1, $2); }
 | STRING '=' WORD	{ $$ = build_tag_pattern(PARSER, &@1, $1, $3); }
 | STRING '=' STRING	{ $$ = build_tag(PARSER, &@1, $1, $3); }

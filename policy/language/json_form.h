@@ -24,6 +24,7 @@ MAP_DECLARE(boolean);
 	F(string, key, TENANT, "the key of a tag", .omit_empty = true)                       \
 	F(optional_string, value, TENANT, "its value; missing: any", .omit_empty = true)     \
 	F(string, pattern, TENANT, "its value, with * for any letters", .omit_empty = true)  \
+	F(boolean, nocase, TENANT, "key and value match in any case", .omit_empty = true)    \
 	F(form_inner_tag, negated, TENANT, "an expression that must not hold", .key = "not", \
 	  .omit_empty = true)                                                                \
 	F(form_inner_tag_list, all_of, TENANT, "all of these must hold", .key = "and",       \
@@ -38,6 +39,8 @@ RECORD_DECLARE(form_tag, FORM_TAG_FIELDS);
 	F(string, fqdn, TENANT, "a host name, or a pattern of them", .omit_empty = true)     \
 	F(string, address, TENANT, "an address, a prefix or a range", .omit_empty = true)    \
 	F(string, vport, TENANT, "a vport's name, or a pattern of them", .omit_empty = true) \
+	F(string, vm, TENANT, "a VM's name, or a pattern of them", .omit_empty = true)       \
+	F(boolean, nocase, TENANT, "`vm` matches in any case", .omit_empty = true)           \
 	F(string, network, TENANT, "the vports of a network", .omit_empty = true)            \
 	F(form_tag, tag, TENANT, "the vports with such tags", .omit_empty = true)            \
 	F(string, group, TENANT, "the members of a group", .omit_empty = true)               \

@@ -216,10 +216,31 @@ static struct tag_expr *read_tags(struct value array, enum tag_operator kind, un
 	return expr;
 }
 
+static struct tag_expr *read_tag_test(struct value tag)
+{
+	const char *key = required_string(tag, "key");
+	const char *pattern = string_of(member(tag, "pattern"));
+	const char *value = string_of(member(tag, "value"));
+	struct tag_expr *expr;
+
+	if (has(tag, "value") && has(tag, "pattern"))
+		value_error(tag, "only one of 'value' and 'pattern' may be given");
+	if (!key)
+		return NULL;
+	if (pattern)
+		expr = build_tag_pattern(tag.parser, &tag.place, key, pattern);
+	else
+		expr = build_tag(tag.parser, &tag.place, key, value);
+	if (pattern && !expr->pattern && strpbrk(pattern, "*?"))
+		value_error(tag, "a pattern must be letters, digits and . _ - : @ / + "
+				 "with * for any letters");
+	expr->nocase = true_at(tag, "nocase");
+	return expr;
+}
+
 static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 {
 	static const struct word operators[] = {{"and", TAG_AND}, {"or", TAG_OR}, {"not", TAG_NOT}};
-	const char *key, *value;
 
 	if (!is_a(tag, JSON_OBJECT))
 		return NULL;
@@ -227,7 +248,7 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 		value_error(tag, "a tag expression nests at most %d deep", MODEL_MAX_DEPTH);
 		return NULL;
 	}
-	CHECK_KEYS(tag, "key", "value", "pattern", "and", "or", "not");
+	CHECK_KEYS(tag, "key", "value", "pattern", "nocase", "and", "or", "not");
 	for (size_t i = 0; i < ARRAY_SIZE(operators); i++) {
 		struct value operand = member(tag, operators[i].name);
 		struct tag_expr *child;
@@ -243,22 +264,7 @@ static struct tag_expr *read_tag(struct value tag, unsigned int depth)
 			return NULL;
 		return build_tag_not(tag.parser, &operand.place, child);
 	}
-	key = required_string(tag, "key");
-	if (has(tag, "value") && has(tag, "pattern"))
-		value_error(tag, "only one of 'value' and 'pattern' may be given");
-	value = string_of(member(tag, "pattern"));
-	if (key && value) {
-		struct tag_expr *expr = build_tag_pattern(tag.parser, &tag.place, key, value);
-
-		if (!expr->pattern && strpbrk(value, "*?"))
-			value_error(tag, "a pattern must be letters, digits and . _ - : @ / + "
-					 "with * for any letters");
-		return expr;
-	}
-	value = string_of(member(tag, "value"));
-	if (!key)
-		return NULL;
-	return build_tag(tag.parser, &tag.place, key, value);
+	return read_tag_test(tag);
 }
 
 /* Whether `any` or `any-vport` is valid here. `not any-vport` is valid everywhere. */
@@ -272,22 +278,24 @@ static bool may_stand_for_all(const struct operand *operand, bool in_group)
 static void read_operand(struct value object, bool in_group, struct operand *operand)
 {
 	static const char *const kinds[] = {"address", "fqdn",	    "vport",   "group", "tag",
-					    "any",     "any_vport", "network", NULL};
+					    "any",     "any_vport", "network", "vm",	NULL};
 	const char *kind = only_key(object, kinds), *text;
 
 	operand->place = object.place;
 	if (!is_a(object, JSON_OBJECT))
 		return;
 	CHECK_KEYS(object, "address", "fqdn", "vport", "group", "tag", "any", "any_vport",
-		   "network", "not");
+		   "network", "vm", "nocase", "not");
 	if (!kind) {
-		value_error(object, "this needs exactly one of address, fqdn, vport, group, tag, "
-				    "network, any and "
-				    "any_vport");
+		value_error(object, "this needs exactly one of address, fqdn, vport, vm, group, "
+				    "tag, network, any and any_vport");
 		return;
 	}
 
 	operand->negated = true_at(object, "not");
+	operand->nocase = true_at(object, "nocase");
+	if (operand->nocase && !has(object, "vm"))
+		value_error(object, "'nocase' belongs beside 'vm', or beside the key of a tag");
 	if (has(object, "tag")) {
 		operand->kind = OPERAND_TAG;
 		operand->tag = read_tag(member(object, kind), 1);
@@ -303,6 +311,8 @@ static void read_operand(struct value object, bool in_group, struct operand *ope
 			build_fqdn(object.parser, &object.place, text, operand);
 		} else if (has(object, "vport")) {
 			build_pattern(object.parser, &object.place, text, operand);
+		} else if (has(object, "vm")) {
+			build_vm(object.parser, &object.place, text, operand);
 		} else if (has(object, "network")) {
 			build_network(object.parser, &object.place, text, operand);
 		} else {

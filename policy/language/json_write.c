@@ -13,7 +13,7 @@
 
 static struct form_tag tag_form(struct arena *arena, const struct tag_expr *expr)
 {
-	struct form_tag tag = {.key = expr->key};
+	struct form_tag tag = {.key = expr->key, .nocase = expr->nocase};
 
 	if (expr->pattern)
 		tag.pattern = expr->value;
@@ -43,6 +43,7 @@ static void add_operands(struct arena *arena, struct form_operand_list *forms,
 		form->any = operand->kind == OPERAND_ANY;
 		form->any_vport = operand->kind == OPERAND_ANY_VPORT;
 		form->negated = operand->negated;
+		form->nocase = operand->nocase;
 		if (operand->fqdn)
 			form->fqdn = operand->fqdn;
 		else if (operand->range)
@@ -53,6 +54,8 @@ static void add_operands(struct arena *arena, struct form_operand_list *forms,
 								  operand->prefix_bits, text));
 		else if (operand->kind == OPERAND_VPORT)
 			form->vport = operand->pattern;
+		else if (operand->kind == OPERAND_VM)
+			form->vm = operand->pattern;
 		else if (operand->kind == OPERAND_NETWORK)
 			form->network = operand->pattern;
 		else if (operand->kind == OPERAND_TAG)

@@ -9,6 +9,8 @@
 
 /* After `vport` and after '=' every word is literal, even a keyword, a number or a wildcard. */
 %x LITERAL
+/* `vm` is also a valid name, so after it a keyword stays one. */
+%x AFTER_VM
 
 %{
 #include "policy/language/source.h"
@@ -24,6 +26,14 @@
 		yyextra->token.text = NULL;                                            \
 		yyextra->column += (unsigned int)yyleng;                               \
 	}
+
+/* Returns the text that has just matched to the input. */
+#define SCAN_AGAIN()                                                                   \
+	do {                                                                           \
+		yyextra->column -= (unsigned int)yyleng;                               \
+		yyextra->offset -= (uint32_t)yyleng;                                   \
+		yyless(0);                                                             \
+	} while (0)
 
 static int text_token(struct source *source, int kind, const char *text, size_t bytes)
 {
@@ -86,10 +96,14 @@ BLANK   [ \t\r]
 	BEGIN(INITIAL);
 	return text_token(yyextra, T_WORD, yytext, (size_t)yyleng);
 }
-<LITERAL>.                      {
-	yyextra->column -= (unsigned int)yyleng;
-	yyextra->offset -= (uint32_t)yyleng;
-	yyless(0);
+<AFTER_VM>[A-Za-z0-9_.:*?-]+    {
+	BEGIN(INITIAL);
+	if (!source_keyword(yytext))
+		return text_token(yyextra, T_WORD, yytext, (size_t)yyleng);
+	SCAN_AGAIN();
+}
+<LITERAL,AFTER_VM>.             {
+	SCAN_AGAIN();
 	BEGIN(INITIAL);
 }
 
@@ -120,6 +134,8 @@ BLANK   [ \t\r]
 {WORD}                          {
 	const struct word *keyword = source_keyword(yytext);
 
+	if (strcmp(yytext, "vm") == 0)
+		BEGIN(AFTER_VM);
 	if (!keyword)
 		return text_token(yyextra, T_WORD, yytext, (size_t)yyleng);
 	if (keyword->value == T_VPORT)

@@ -83,6 +83,7 @@ struct tag_expr {
 	const char *key;
 	const char *value; /* NULL if any value matches */
 	bool pattern;	   /* the value has wildcards */
+	bool nocase;	   /* key and value match regardless of the case of ASCII letters */
 	const char *text;  /* "key" or "key=value"; NULL for an operator */
 	LIST_OF(struct tag_expr *) children;
 };
@@ -92,6 +93,7 @@ enum operand_kind {
 	OPERAND_ANY_VPORT,
 	OPERAND_PREFIX,
 	OPERAND_VPORT,
+	OPERAND_VM,
 	OPERAND_NETWORK,
 	OPERAND_TAG,
 	OPERAND_GROUP,
@@ -116,6 +118,7 @@ struct operand {
 	enum operand_kind kind;
 	bool negated;
 	bool with_machines;   /* OPERAND_ANY_VPORT: it means machines outside, too */
+	bool nocase;	      /* OPERAND_VM: the pattern matches regardless of case */
 	uint32_t prefix_bits; /* OPERAND_PREFIX: the prefix length, out of 128 */
 	/* OPERAND_PREFIX: a host name, or NULL. `address` is then the pseudo-address that
 	 * represents the name in the tables, see <dfw/name.h>. */
@@ -124,7 +127,7 @@ struct operand {
 	const struct address_range *range;
 	union {
 		struct dfw_addr address;    /* OPERAND_PREFIX */
-		const char *pattern;	    /* OPERAND_VPORT, OPERAND_NETWORK */
+		const char *pattern;	    /* OPERAND_VPORT, OPERAND_VM, OPERAND_NETWORK */
 		const struct tag_expr *tag; /* OPERAND_TAG */
 		struct {		    /* OPERAND_GROUP */
 			const char *name;
@@ -184,11 +187,11 @@ struct group {
 	const struct tier *owner;
 };
 
-/* Whether the operand selects vports by their name, tags or network. */
+/* Whether the operand selects vports by their name, VM, tags or network. */
 static inline bool operand_is_selector(const struct operand *operand)
 {
-	return operand->kind == OPERAND_VPORT || operand->kind == OPERAND_TAG ||
-	       operand->kind == OPERAND_NETWORK;
+	return operand->kind == OPERAND_VPORT || operand->kind == OPERAND_VM ||
+	       operand->kind == OPERAND_TAG || operand->kind == OPERAND_NETWORK;
 }
 
 /* Whether the operand is a group with exceptions, or with such a group in it. */

@@ -170,6 +170,7 @@ static void code_tag(struct codec *codec, struct tag_expr *tag, unsigned int max
 	if (tag->kind == TAG_EQUALS || tag->kind == TAG_PRESENT) {
 		code_text(codec, &tag->key);
 		code_text(codec, &tag->text);
+		codec_bool(codec, tag->nocase);
 		return;
 	}
 	codec_list(codec, &tag->children);
@@ -213,6 +214,9 @@ static void code_operand(struct model_codec *model, struct operand *operand)
 		codec_optional_string(codec, &operand->fqdn);
 		codec_require(codec, !operand->fqdn || fqdn_valid(operand->fqdn));
 		break;
+	case OPERAND_VM:
+		codec_bool(codec, operand->nocase);
+		/* fall through */
 	case OPERAND_VPORT:
 		code_text(codec, &operand->pattern);
 		codec_require(codec, strlen(operand->pattern) < DFW_VPORT_NAME_LEN);

@@ -71,8 +71,9 @@ static const struct word weak_clause_words[] = {
 
 /* Each of these is a keyword in only one place, where the code compares it. */
 static const struct word lone_words[] = {
-	{"assert", 0}, {"delegated", 0}, {"ethertype", 0}, {"helper", 0}, {"network", 0},
-	{"only", 0},   {"resync", 0},	 {"source", 0},	   {NULL, 0},
+	{"assert", 0},	{"delegated", 0}, {"ethertype", 0}, {"helper", 0},
+	{"network", 0}, {"only", 0},	  {"resync", 0},    {"source", 0},
+	{"vm", 0},	{"nocase", 0},	  {NULL, 0},
 };
 
 const struct word *const keyword_tables[] = {keywords, clause_words, weak_clause_words, lone_words,
@@ -193,7 +194,7 @@ static int clause_or_name(const struct source *source, const struct token *token
 	static const int before_names[] = {
 		',',	   T_PORT_COMMA, T_FROM, T_TO, T_APPLIED_TO, T_SERVICE, T_NOT,	    T_GROUP,
 		T_VPORT,   T_TAG,	 T_AND,	 T_OR, T_ON_CHANGE,  T_PER,	T_PROTOCOL, T_FQDN,
-		T_TAG_KEY, '/',		 '(',	 '=',  T_MIRROR,     T_INSPECT, T_NETWORK,
+		T_TAG_KEY, '/',		 '(',	 '=',  T_MIRROR,     T_INSPECT, T_NETWORK,  T_VM,
 	};
 	int kind;
 
@@ -230,6 +231,48 @@ static bool begins_network(struct source *source, const struct token *token)
 	after.given = T_WORD;
 	return next->kind == T_STRING || next->kind == T_DEFAULT ||
 	       (next->kind == T_WORD && clause_or_name(&after, next) == T_WORD);
+}
+
+bool word_may_follow_name(const char *word)
+{
+	return word_value(clause_words, word) >= 0 || word_value(weak_clause_words, word) >= 0 ||
+	       match_field_named(word) || streq(word, "delegated");
+}
+
+/* `vm` is also a valid name. It is the keyword only at the start of a member, and only if a pattern
+ * follows it. */
+static bool begins_vm(struct source *source, const struct token *token)
+{
+	static const int before_members[] = {
+		',', '{', T_SEPARATOR, T_FROM, T_TO, T_APPLIED_TO, T_NOT,
+	};
+	const struct token *next;
+	bool begins_member = false;
+
+	if (!streq(token->text, "vm"))
+		return false;
+	for (size_t i = 0; i < ARRAY_SIZE(before_members); i++)
+		if (source->given == before_members[i])
+			begins_member = true;
+	if (!begins_member)
+		return false;
+	next = peek_source(source);
+	return next->kind == T_STRING ||
+	       (next->kind == T_WORD && !word_may_follow_name(next->text));
+}
+
+/* Returns the kind of a word that is a keyword only in some places. */
+static int kind_of_word(struct source *source, const struct token *token)
+{
+	const bool follows_name = source->given == T_WORD || source->given == T_STRING;
+
+	if (follows_name && streq(token->text, "nocase"))
+		return T_NOCASE;
+	if (begins_network(source, token))
+		return T_NETWORK;
+	if (begins_vm(source, token))
+		return T_VM;
+	return clause_or_name(source, token);
 }
 
 /* Whether a token of this kind is a key after `same` or `different`. Tags are often called like
@@ -331,7 +374,7 @@ int policy_yylex(union POLICY_YYSTYPE *value, struct place *place, struct source
 	if (is_compared_key(source, kind))
 		kind = T_WORD;
 	else if (kind == T_WORD)
-		kind = begins_network(source, &token) ? T_NETWORK : clause_or_name(source, &token);
+		kind = kind_of_word(source, &token);
 
 	value->text = token.text;
 	*place = token.place;

@@ -64,7 +64,11 @@ static void write_tag(FILE *out, const struct tag_expr *expr)
 
 	switch (expr->kind) {
 	case TAG_PRESENT:
-		write_name(out, expr->key);
+		/* `not vm nocase` would name a VM. */
+		if (expr->nocase && streq(expr->key, "vm"))
+			write_quoted(out, expr->key);
+		else
+			write_name(out, expr->key);
 		break;
 	case TAG_EQUALS:
 		if (key_plain(expr->key))
@@ -97,6 +101,19 @@ static void write_tag(FILE *out, const struct tag_expr *expr)
 		}
 		break;
 	}
+	if (expr->nocase)
+		fputs(" nocase", out);
+}
+
+static void write_vm(FILE *out, const struct operand *operand)
+{
+	fputs("vm ", out);
+	if (word_may_follow_name(operand->pattern))
+		write_quoted(out, operand->pattern);
+	else
+		write_name(out, operand->pattern);
+	if (operand->nocase)
+		fputs(" nocase", out);
 }
 
 static void write_operand(FILE *out, const struct operand *operand)
@@ -124,6 +141,9 @@ static void write_operand(FILE *out, const struct operand *operand)
 	case OPERAND_VPORT:
 		fputs("vport ", out);
 		write_literal(out, operand->pattern);
+		break;
+	case OPERAND_VM:
+		write_vm(out, operand);
 		break;
 	case OPERAND_NETWORK:
 		fputs("network ", out);

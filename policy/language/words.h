@@ -106,6 +106,8 @@ int number_parse(const char *text, uint64_t highest, uint64_t *number);
 bool name_valid(const char *name);
 /* Whether `name` can be written without quotes. */
 bool name_plain(const char *name);
+/* Whether the word is a keyword where it follows the name of a group. */
+bool word_may_follow_name(const char *word);
 
 /* Whether built_in_services has this name. */
 bool service_is_built_in(const char *name);

@@ -108,7 +108,7 @@ static void test_values(void)
 		const struct vport_spec *spec;
 
 		CHECK(reads(
-			"[vports \"tap[!a-z]\"]\nprofile = strict\ntag = a = 1\ntag = b=2\n"
+			"[vports \"tap[!a-z]\"]\nprofile = strict\ntag = a= 1\ntag = b=2\n"
 			"vlan = 10,20-22\nvlan = 30\nnetwork = blue\n"
 			"[vports \"t[[:alpha:]]?*\"]\nprofile = lax\n[vports \"v\\\\[]x]\"]\n"));
 		CHECK(config_match(&config, "tap1") == &config.patterns[0]);
@@ -145,8 +145,9 @@ static const struct {
 	{"[vports \"a\"]\n[vports \"a\"]", ":2:1: there is a section [vports \"a\"] already"},
 	{"[vports \"a\"]\nprofile = a\nprofile = b", ":3:1: profile is given already"},
 	{"[vports \"a\"]\nprofile =", "is not the name of a profile"},
-	{"[vports \"a\"]\ntag = a", "a tag is written KEY=VALUE"},
-	{"[vports \"a\"]\ntag = =1", "not a tag"},
+	{"[vports \"a\"]\ntag = a", "write KEY=VALUE"},
+	{"[vports \"a\"]\ntag = =1", "it has no key"},
+	{"[vports \"a\"]\ntag = a = 1", "without blanks"},
 	{"[vports \"a\"]\ntag = a=1\ntag = a=2", "the tag \"a\" is given already"},
 	{"[vports \"a\"]\nvlan = 4095", "VLANs from 1 to 4094"},
 	{"[vports \"a\"]\nnetwork = a b", ":2:11: "},

@@ -114,7 +114,7 @@ static const struct bad bads[] = {
 	 "a.dfw:6:14: a direction appears twice in rule 'c'\n"
 	 "a.dfw:7:15: unexpected end of line, expected a name, a name in quotes, an address, "
 	 "'group', "
-	 "'any', 'any-vport', 'vport', 'tag', 'fqdn', 'not', 'only' or 'network'\n"
+	 "'any', 'any-vport', 'vport', 'tag', 'fqdn', 'not', 'only', 'vm' or 'network'\n"
 	 "a.dfw:9:1: a default cannot pass, no tier follows it\n"},
 	{"a match field has values of its range, and appears once",
 	 "a: allow dscp 64\nb: allow dscp 9-8, af14\nc: allow dscp 1 dscp 2\nd: allow dscp\n"

@@ -671,6 +671,7 @@ int main(int argc, char **argv)
 	TEST("similar values of a tag get a remark, and are neither merged nor to be retagged")
 	{
 		test_similar_values(1, "prod", "preprod");
+		test_similar_values(1, "prod", "Prod");
 		test_similar_values(1, "test", "text");
 		test_similar_values(0, "billing", "bi");
 	}

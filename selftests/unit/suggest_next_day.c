@@ -202,11 +202,11 @@ static void tag_vm(struct site *site, struct machine *vm, unsigned int replica)
 	const bool may_be_flawed = replica > 0 && replica < vm->role->nr;
 
 	if (may_be_flawed && below(&tag_seed, 100) < site->shape->untidy) {
-		const char *const envs[] = {NULL, "PROD", "Prod"};
-
-		tags[1].value = envs[below(&tag_seed, ARRAY_SIZE(envs))];
+		if (below(&tag_seed, 3) == 0)
+			tags[1].value = NULL;
 		if (below(&tag_seed, 2))
-			app[0] = (char)toupper(app[0]);
+			*list_push(site->arena, &vm->end.tags) =
+				(struct string_entry){"note", "new"};
 	}
 	for (size_t i = 0; i < ARRAY_SIZE(tags); i++)
 		if (tags[i].value && word_listed(site->shape->keys, tags[i].key))

@@ -75,6 +75,7 @@ static bool is_hidden(const struct scope *scope, const struct operand *operand)
 {
 	switch (operand->kind) {
 	case OPERAND_VPORT:
+	case OPERAND_VM:
 		return !scope_has_vport(scope, operand->pattern);
 	case OPERAND_NETWORK:
 		return !string_list_has(&scope->user->networks, operand->pattern);

@@ -1,13 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-// Relates the VMs to the cards of the map, and the cards to applications. Tags are often untidy, so
-// letter case does not count.
+// Relates the VMs to the cards of the map, and the cards to applications.
 import {groupByVm} from './words.js';
 
 const APPLICATION = /^app(lication)?$/i;
 const SCOPES = [/^tenant$/i, /^env(ironment)?$/i, /^k8s:namespace$/];
 const ROLE = /^(role|tier|component)$/i;
 
-export const nodeId = ({kind, name}) => `${kind}:${kind === 'tag' ? name.toLowerCase() : name}`;
+export const nodeId = ({kind, name}) => `${kind}:${name}`;
 
 const commonest = texts =>
   [...Map.groupBy(texts, text => text).values()].sort((a, b) => b.length - a.length)[0]?.[0];
@@ -66,12 +65,11 @@ export function endOf({name, tags, host}, by) {
 export function nest(nodes) {
   const tagOf = ({tags}) => Object.entries(tags ?? {}).find(([key]) => APPLICATION.test(key))?.[1];
   const shared = ({members}) => {
-    const [first, ...rest] = members.map(vport => tagOf(vport)?.toLowerCase());
+    const [first, ...rest] = members.map(vport => tagOf(vport));
     return rest.every(name => name === first) && first;
   };
   for (const [name, own] of Map.groupBy(nodes, shared)) {
     if (!name || own.length < 2) continue;
-    const application = commonest(own.flatMap(node => node.members).map(tagOf));
-    for (const node of own) node.application = application;
+    for (const node of own) node.application = name;
   }
 }

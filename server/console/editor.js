@@ -11,9 +11,9 @@ const STYLES = Object.entries({
   bad: words('drop reject'),
   keyword: words(
     'group service tier profile default include assert in out from to applied-to log not only ' +
-      'and or tag vport fqdn network any any-vport stateless on-change limit max-flows schedule ' +
-      'for until server-name private-addresses dscp vlan delegated disabled mirror inspect ' +
-      'same different',
+      'and or tag vport vm nocase fqdn network any any-vport stateless on-change limit max-flows ' +
+      'schedule for until server-name private-addresses dscp vlan delegated disabled mirror ' +
+      'inspect same different',
   ),
   number: /^\d/,
 });

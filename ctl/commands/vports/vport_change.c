@@ -5,6 +5,8 @@
 #include "ctl/cli/input.h"
 #include "common/base/json.h"
 #include "ops/policy/readiness.h"
+#include "common/base/log.h"
+#include "libdfw/model/vports/tag_syntax.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/followed.h"
 #include "ctl/cli/output.h"
@@ -62,14 +64,23 @@ static enum exit_status take_list(const struct invocation *call, const struct vp
 /* Adds one value of --tag to `tags`: "k=v" and "+k=v" set the tag, and "-k" stores null. */
 static enum exit_status take_tag(const char *text, json_t *tags)
 {
-	const char *key = is_change(text) ? text + 1 : text;
-	const char *equals = text[0] == '-' ? NULL : strchr(key, '=');
-	_cleanup_free_ char *name =
-		must_have(equals ? strndup(key, (size_t)(equals - key)) : strdup(key));
+	const char *body = is_change(text) ? text + 1 : text;
+	_cleanup_arena_ struct arena arena = {};
+	struct string_entry tag;
+	int r;
 
-	if (json_object_get(tags, name))
-		return input_error("--tag: '%s' is given twice", name);
-	if (json_object_set_new(tags, name, equals ? json_string(equals + 1) : json_null()) == 0)
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error, too */
+	if (text[0] == '-')
+		r = tag_parse(&arena, body, NULL, &tag);
+	else
+		r = tag_parse_text(&arena, body, &tag);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		return input_error("--tag: %s", failure_text(r));
+	if (json_object_get(tags, tag.key))
+		return input_error("--tag: '%s' is given twice", tag.key);
+	if (json_object_set_new(tags, tag.key, tag.value ? json_string(tag.value) : json_null()) ==
+	    0)
 		return EXIT_DONE;
 	return input_error("--tag: '%s' is not UTF-8 text", text);
 }
@@ -581,7 +592,7 @@ static enum exit_status check_one_nic(struct vport_command *command, const char 
 	list_for_each (vport, &command->before) {
 		const struct vport_settings *settings = &vport->status.settings;
 
-		if (streq(settings->vm, name) || streq(settings->vm_id, name) ||
+		if (vm_is_called(settings->vm, name) || streq(settings->vm_id, name) ||
 		    streq(vport->name, name))
 			string_set_add(&nics, vport->name);
 	}

@@ -164,6 +164,9 @@ json_t *vport_grant(const json_t *vport)
 	if (json_array_size(json_object_get(vport, "networks")) &&
 	    json_object_set(grant, "networks", json_object_get(vport, "networks")) < 0)
 		return NULL;
+	if (json_text_or(vport, "vm", "")[0] &&
+	    json_object_set(grant, "vm", json_object_get(vport, "vm")) < 0)
+		return NULL;
 	return json_incref(grant);
 }
 
@@ -183,7 +186,8 @@ static bool is_subset(const json_t *part, const json_t *whole)
 }
 
 /* Returns whether the vport has more than its grant approves. Without a new grant, its
- * host may remove addresses, and add tags that would not make a vport reserved on their own. */
+ * host may remove addresses, add tags and rename the VM, unless the new tags and that name would
+ * make a vport reserved on their own. */
 static bool exceeds_grant(const struct remote_vport *remote, const struct policy *policy)
 {
 	const json_t *grant = json_object_get(remote->json, "grant");
@@ -210,7 +214,9 @@ static bool exceeds_grant(const struct remote_vport *remote, const struct policy
 		if (!granted || strcmp(granted, tag->value) != 0)
 			more[rest.nr_tags++] = *tag;
 	}
-	if (!rest.nr_tags)
+	if (!streq(json_text_or(grant, "vm", remote->vport.name), vport_vm_name(&remote->vport)))
+		rest.vm = vport_vm_name(&remote->vport);
+	if (!rest.nr_tags && !rest.vm)
 		return false;
 	return vport_is_reserved(policy, &rest);
 }

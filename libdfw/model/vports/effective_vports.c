@@ -62,7 +62,8 @@ static struct effective_vport *effective_vport_new(const struct policy_vport *vp
 	size_t bytes = sizeof(struct effective_vport) + space_bytes + network_bytes +
 		       nr_claims(claimed) * sizeof(struct claim_key) +
 		       vport->nr_tags * sizeof(*vport->tags) + address_bytes + prefix_bytes +
-		       strlen(vport->name) + strlen(claimed->name) + 2;
+		       strlen(vport->name) + strlen(vport_vm_name(vport)) + strlen(claimed->name) +
+		       3;
 	struct policy_tag *tags;
 	struct effective_vport *new;
 	char *end;
@@ -84,6 +85,7 @@ static struct effective_vport *effective_vport_new(const struct policy_vport *vp
 	new->vport.spaces = pack_bytes(&end, vport->spaces, space_bytes);
 	new->vport.networks = pack_bytes(&end, vport->networks, network_bytes);
 	new->vport.name = pack_text(&end, vport->name);
+	new->vport.vm = pack_text(&end, vport_vm_name(vport));
 	new->name = pack_text(&end, claimed->name);
 	for (size_t i = 0; i < vport->nr_tags; i++) {
 		tags[i].key = pack_text(&end, vport->tags[i].key);
@@ -101,10 +103,11 @@ static bool same_bytes(const void *a, const void *b, size_t bytes)
 /* Whether both put the same addresses into the same groups. */
 static bool same_effective_vport(const struct policy_vport *a, const struct policy_vport *b)
 {
-	if (strcmp(a->name, b->name) != 0 || a->ambiguous != b->ambiguous ||
-	    a->lost_addresses != b->lost_addresses || a->nr_tags != b->nr_tags ||
-	    a->nr_addresses != b->nr_addresses || a->nr_prefixes != b->nr_prefixes ||
-	    a->nr_spaces != b->nr_spaces || a->nr_networks != b->nr_networks ||
+	if (!streq(a->name, b->name) || !streq(vport_vm_name(a), vport_vm_name(b)) ||
+	    a->ambiguous != b->ambiguous || a->lost_addresses != b->lost_addresses ||
+	    a->nr_tags != b->nr_tags || a->nr_addresses != b->nr_addresses ||
+	    a->nr_prefixes != b->nr_prefixes || a->nr_spaces != b->nr_spaces ||
+	    a->nr_networks != b->nr_networks ||
 	    !same_bytes(a->spaces, b->spaces, a->nr_spaces * sizeof(*a->spaces)) ||
 	    !same_bytes(a->networks, b->networks, a->nr_networks * sizeof(*a->networks)))
 		return false;

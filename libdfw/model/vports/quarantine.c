@@ -21,7 +21,8 @@ struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic)
 	return (struct quarantine){
 		.id = uuid_format(uuid, arena_alloc(arena, UUID_TEXT_LEN)),
 		.vport = nic->vport,
-		.vm = nic->vm,
+		/* Hosts of 0.8 would refuse the entry for a dot. */
+		.vm = vm_name_without_dots(arena, nic->vm),
 		.vm_id = nic->vm_id,
 		.by_name = true,
 		.host = nic->host,
@@ -51,7 +52,7 @@ bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic 
 		return false;
 	if (streq(quarantine->vm_id, nic->vm_id))
 		return true;
-	if (!quarantine->by_name || !streq(quarantine->vm, nic->vm))
+	if (!quarantine->by_name || !vm_is_called(nic->vm, quarantine->vm))
 		return false;
 	/* A vport that is added by hand lacks the platform's id, so only the name can tell. */
 	return begins_with(quarantine->vm_id, VM_MANUAL) || begins_with(nic->vm_id, VM_MANUAL);

@@ -39,7 +39,7 @@ enum liveness liveness_of(const json_t *json)
 /* Returns the space that the vport's name, profile and tags need. */
 static size_t vport_text_bytes(json_t *tags, const struct vport_spec *spec, const char *profile)
 {
-	size_t bytes = strlen(spec->name) + strlen(profile) + 2;
+	size_t bytes = strlen(spec->name) + strlen(spec->vm) + strlen(profile) + 3;
 	const char *key;
 	json_t *value;
 
@@ -110,6 +110,7 @@ static struct remote_vport *remote_vport_new(json_t *json, const struct vport_sp
 	};
 	texts = rest + space_bytes + network_bytes;
 	new->vport.name = append_vport_text(&texts, spec->name);
+	new->vport.vm = append_vport_text(&texts, spec->vm);
 	new->vport.profile = append_vport_text(&texts, profile);
 	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
 	json_object_foreach (tags, key, value) {

@@ -33,3 +33,8 @@ const char *tag_label(struct arena *arena, const struct policy_vport *vport, con
 	}
 	return has_any ? label : NULL;
 }
+
+bool tag_names_application(const char *key)
+{
+	return strcasecmp(key, "app") == 0 || strcasecmp(key, "application") == 0;
+}

@@ -15,6 +15,24 @@
 #define ID_HASH_BYTES 12
 #define NAMED_MAX     8
 
+const char *vm_name_without_dots(struct arena *arena, const char *name)
+{
+	char *copy = arena_strdup(arena, name);
+
+	for (char *dot = copy; (dot = strchr(dot, '.'));)
+		*dot = '_';
+	return copy;
+}
+
+bool vm_is_called(const char *vm, const char *name)
+{
+	while (*vm && (*vm == *name || (*vm == '.' && *name == '_'))) {
+		vm++;
+		name++;
+	}
+	return !*vm && !*name;
+}
+
 static bool fits_id(char letter)
 {
 	return letter > ' ' && letter <= '~' && letter != '=';
@@ -130,7 +148,8 @@ int vm_select(struct arena *arena, const struct vm_nics *known, const char *name
 
 	*selection = (struct vm_selection){};
 	list_for_each (nic, known) {
-		const bool is_vm = !only_nic && (streq(nic->vm, name) || streq(nic->vm_id, name));
+		const bool is_vm =
+			!only_nic && (vm_is_called(nic->vm, name) || streq(nic->vm_id, name));
 
 		if (streq(nic->vport, name))
 			*list_push(arena, &selection->nics) = *nic;

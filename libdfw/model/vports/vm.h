@@ -35,6 +35,10 @@ struct vm_selection {
 	bool is_whole;	     /* the name means the VM, and so also its future NICs */
 };
 
+/* Returns the name as a vport can have it, with '_' for each dot. It names the VM, too. */
+const char *vm_name_without_dots(struct arena *arena, const char *name);
+/* Whether `name` is the VM's name `vm`, as it is or without its dots. */
+bool vm_is_called(const char *vm, const char *name);
 /* Whether the text has the form "PLATFORM/GUEST". */
 bool vm_id_valid(const char *id);
 /* Writes a VM's id. A guest's id that does not fit is shortened, and then ends with its hash. */

@@ -175,10 +175,8 @@ static int read_vm_name(const json_t *json, void *cell)
 {
 	const char *name = json_string_value(json);
 
-	if (!name || (name[0] && !vport_name_valid(name)))
-		return fail_invalid(
-			"vm \"%.80s\": a VM's name has 1 to %d letters, digits, '_', '-' and ':'",
-			string_or(name, ""), DFW_VPORT_NAME_LEN - 1);
+	if (!name || (name[0] && !vm_name_valid(name)))
+		return fail_invalid("vm \"%.80s\": " VM_NAME_RULE, string_or(name, ""));
 	strcpy(cell, name);
 	return 0;
 }
@@ -1166,6 +1164,7 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 {
 	return (struct policy_vport){
 		.name = spec->name,
+		.vm = spec->vm,
 		.tags = spec->tags,
 		.nr_tags = spec->nr_tags,
 		.addresses = spec->addresses,

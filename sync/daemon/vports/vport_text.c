@@ -466,7 +466,7 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 		r = get_record(packed_record, writer_used(&record_chunks), arena, status);
 	if (r < 0)
 		return r;
-	if (!vport_name_valid(status->settings.vm))
+	if (!vm_name_valid(status->settings.vm))
 		status->settings.vm = "";
 	if (!vm_id_valid(status->settings.vm_id))
 		status->settings.vm_id = "";
