@@ -5,6 +5,7 @@
 #include <dfw/staged_policy.h>
 #include <dfw/capture.h>
 #include <dfw/change.h>
+#include <dfw/deadline.h>
 #include <dfw/event.h>
 #include <dfw/exchange.h>
 #include <dfw/flow.h>
@@ -214,6 +215,29 @@ struct {
 	__type(key, struct dfw_override_key);
 	__type(value, struct dfw_override);
 } overrides SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct dfw_next_deadline);
+} next_deadline SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_RULE_DEADLINES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct dfw_rule_deadlines);
+} rule_deadlines SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LPM_TRIE);
+	__uint(max_entries, DFW_MAX_MEMBER_DEADLINES);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, struct dfw_override_key);
+	__type(value, __u64);
+} member_deadlines SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

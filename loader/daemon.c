@@ -604,6 +604,7 @@ static void handle_tick(struct dfwd *d)
 		groups_tick(&d->realised);
 	policies_follow_time(&d->policies);
 	policies_retry(&d->policies);
+	deadlines_tick(&d->realised);
 	link_macs_update(&d->enforcer.link_macs);
 	devices_retry(&d->devices);
 	uplinks_retry(&d->uplinks);
@@ -741,6 +742,7 @@ void daemon_stop(struct dfwd *d)
 	json_decref(d->vports.restored);
 	groups_sync(&d->realised);
 	listed_close(&d->realised.lists);
+	deadlines_close(&d->realised.deadlines);
 	group_members_close(&d->realised.members);
 	saved_groups_free(&d->realised.saved_groups);
 	live_forget(&d->realised.live);

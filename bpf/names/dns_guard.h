@@ -95,9 +95,7 @@ DFW_STEP int name_rule_step(const struct packet *p, struct host_name *name)
 	index = name->slot / DFW_DIRECTIONS;
 	barrier_var(index);
 	index = name_class(header->tables, &name->matches[index & (DFW_NAME_MATCHES - 1)], NULL);
-	if (unlikely(header->overridden))
-		override_prepare(p);
-	classes_prepare(p, header->tables, header->spaces);
+	classes_prepare(p, header);
 	local = name_class(header->tables, &p->key.local, &query->local);
 	if (take_row(refs, header, query, DFW_DIM_REMOTE, index) &&
 	    (name->own ? take_row(refs, header, query, DFW_DIM_LOCAL_OWN, local)

@@ -27,6 +27,8 @@
  *                     ARRAY_OF_MAPS [tables]
  *   addr_list         ARRAY_OF_MAPS [1] of ARRAY struct dfw_list_node
  *   overrides         LPM_TRIE struct dfw_override_key -> struct dfw_override
+ *   next_deadline, rule_deadlines, member_deadlines
+ *                     see <dfw/deadline.h>
  *   decisions         PERCPU_ARRAY struct dfw_decision_index
  *   staged_rulesets   ARRAY[slot] struct dfw_staged_policy
  *   disagreements     HASH        struct dfw_difference_key -> struct dfw_difference

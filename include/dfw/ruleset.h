@@ -117,7 +117,9 @@ struct dfw_ruleset {
 	__u32 base[DFW_DIMENSIONS];
 	__u32 nr_classes[DFW_DIMENSIONS]; /* rows per dimension; a higher class matches no rule */
 	/* 1: dfwd could not rebuild the rule set, and corrects it through the map `overrides` */
-	__u32 overridden;
+	__u8 overridden;
+	__u8 has_dormant; /* 1: some of its rules are `dormant` */
+	__u16 zero;
 	/* identifies the rule set in the decision cache, and is never reused; 0: do not cache */
 	__u32 serial;
 	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */
@@ -229,7 +231,9 @@ struct dfw_rule_info {
 	struct dfw_helper_ports helpers[DFW_HELPER_PORTS];
 	__u8 public_only; /* against DNS rebinding: a public name matches no private address */
 	__u8 allows_queries : 1; /* under `guard-dns`, the VM may ask for the rule's names */
-	__u8 scope : 7;		 /* enum dfw_rule_scope */
+	__u8 scope : 6;		 /* enum dfw_rule_scope */
+	/* It is outside its schedule, and is skipped until its deadline: see <dfw/deadline.h>. */
+	__u8 dormant : 1;
 	__u16 tier; /* the position of its tier in the policy; the default comes after all */
 	/* a hash of the rule's text; 0 if it is built in, or no rule has `on-change kill` */
 	__u32 text_hash;

@@ -299,6 +299,7 @@ static void forget_groups(struct realised *realised, const struct policy *previo
 				true);
 		else
 			r = record_members(realised, group->name, &all, false);
+		deadlines_follow_members(realised, group->name, &all);
 		if (r < 0)
 			log_errno(r, "group %s: cannot forget its members", group->name);
 	}
@@ -327,6 +328,7 @@ int groups_restore(struct realised *realised)
 		defer_members(realised, &changes);
 	}
 	realised->lists.stale = realised->trim = true;
+	deadlines_open(realised);
 	return 0;
 }
 
@@ -529,6 +531,19 @@ static int carry_out(struct realised *realised, const struct group_plan *plan, b
 	return change_members_now(realised, changes, binding);
 }
 
+static int carry_out_with_deadlines(struct realised *realised, const struct group_plan *plan,
+				    bool binding)
+{
+	int r = deadlines_add_members(realised, plan->group, &plan->added);
+
+	/* A mandatory change goes ahead without them, since dfwd ends its members anyway. */
+	if (r == 0 || binding)
+		r = carry_out(realised, plan, binding);
+	deadlines_follow_members(realised, plan->group, r < 0 ? &plan->added : &plan->renewed);
+	deadlines_follow_members(realised, plan->group, &plan->leaving);
+	return r;
+}
+
 int groups_apply(struct realised *realised, const struct group_plan *plan, enum plan_mode mode)
 {
 	const char *group = plan->group;
@@ -542,7 +557,7 @@ int groups_apply(struct realised *realised, const struct group_plan *plan, enum 
 	r = check_plan(realised, plan, binding);
 	if (r < 0 || mode == PLAN_DRY_RUN || (!plan->added.nr && !plan->leaving.nr))
 		return r;
-	r = carry_out(realised, plan, binding);
+	r = carry_out_with_deadlines(realised, plan, binding);
 	if (r < 0)
 		return r;
 	if (plan->joining.nr)

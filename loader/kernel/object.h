@@ -14,35 +14,38 @@
  * version of the object. During an upgrade, the previous build's datapath runs beside ours. */
 
 /* Maps of the whole instance, by the names of bpf/maps.h. */
-#define OBJECT_MAPS(X)     \
-	X(layout)          \
-	X(active)          \
-	X(port_slots)      \
-	X(near_slots)      \
-	X(host_devices)    \
-	X(staged_rulesets) \
-	X(disagreements)   \
-	X(probes)          \
-	X(would_drops)     \
-	X(secrets)         \
-	X(proven)          \
-	X(rulesets)        \
-	X(overrides)       \
-	X(decisions)       \
-	X(events)          \
-	X(event_losses)    \
-	X(listeners)       \
-	X(captures)        \
-	X(changes)         \
-	X(change_losses)   \
-	X(tombstones)      \
-	X(exchange)        \
-	X(paths)           \
-	X(path_state)      \
-	X(uplink_list)     \
-	X(path_outcomes)   \
-	X(mirror_tunnels)  \
-	X(steered_rules)   \
+#define OBJECT_MAPS(X)      \
+	X(layout)           \
+	X(active)           \
+	X(port_slots)       \
+	X(near_slots)       \
+	X(host_devices)     \
+	X(staged_rulesets)  \
+	X(disagreements)    \
+	X(probes)           \
+	X(would_drops)      \
+	X(secrets)          \
+	X(proven)           \
+	X(rulesets)         \
+	X(overrides)        \
+	X(next_deadline)    \
+	X(rule_deadlines)   \
+	X(member_deadlines) \
+	X(decisions)        \
+	X(events)           \
+	X(event_losses)     \
+	X(listeners)        \
+	X(captures)         \
+	X(changes)          \
+	X(change_losses)    \
+	X(tombstones)       \
+	X(exchange)         \
+	X(paths)            \
+	X(path_state)       \
+	X(uplink_list)      \
+	X(path_outcomes)    \
+	X(mirror_tunnels)   \
+	X(steered_rules)    \
 	X(steered_devices)
 
 /* Maps of maps. */

@@ -721,6 +721,8 @@ static int commit_rebuilt(struct revision *revision)
 		r = install_fill(revision);
 	took(&revision->took.make_us, &since);
 	if (r == 0)
+		r = deadlines_add_rules(realised, revision->policy);
+	if (r == 0)
 		r = install_with_list(revision);
 	if (r == 0 && revision->changed)
 		r = flip_revision(revision);
@@ -729,6 +731,7 @@ static int commit_rebuilt(struct revision *revision)
 		return r;
 	}
 	since = monotonic_ns();
+	deadlines_commit_rules(realised);
 	if (revision->changed)
 		resolve(revision);
 	else if (revision->compiled)

@@ -4,6 +4,7 @@
 
 #include "libdfw/model/policy/group_members.h"
 #include "loader/realise/conflicts.h"
+#include "loader/realise/deadlines.h"
 #include "loader/realise/listed.h"
 #include "loader/realise/live.h"
 #include "loader/state/events.h"
@@ -65,6 +66,7 @@ struct realised {
 	bool members_unsynced;
 	bool members_unsaved; /* the database lacks a change of members */
 	struct listed lists;
+	struct deadlines deadlines;
 	struct member_journal *journal; /* NULL, unless a long update is being prepared */
 	/* a large list of members was processed, so malloc_trim() is due */
 	bool trim;

@@ -251,7 +251,7 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 		for (size_t i = 0; i < nr; i++) {
 			struct active_rule rule;
 
-			if (!rules[i].info.id)
+			if (!rules[i].info.id || rules[i].info.dormant)
 				continue;
 			rule = describe_rule(&scratch, direction, i, &rules[i]);
 			if (reading->sums) {

@@ -120,7 +120,10 @@ static uint32_t match_classes(const struct compiled *compiled,
 		rows.spans &= dfw_row_spans(ref);
 		rows.filed |= ref->filed.spans;
 	}
-	return first_match(ruleset, &rows, first);
+	first = first_match(ruleset, &rows, first);
+	while (ruleset->rules[first].dormant)
+		first = first_match(ruleset, &rows, first + 1);
+	return first;
 }
 
 /* Whether the rule leaves the packet to the next tier. */

@@ -1158,7 +1158,7 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 		 * the parser still expands its ranges and ports, and checks its host names. */
 		if (rule->disabled && !compiler->policy->options.measures)
 			continue;
-		if (rule->off && !compiler->policy->options.all_times)
+		if (rule->off && !rule->dormant && !compiler->policy->options.all_times)
 			continue;
 		/* The rules of the built-in groups cost nothing while those are empty. */
 		if (tier == compiler->policy->first && !compiler->built_in_groups &&

@@ -605,6 +605,8 @@ static void build_infos(struct builder *builder, const struct policy *policy)
 		info->public_only = rule->public_only;
 		info->allows_queries = allows_queries(rule, builder->list->direction);
 		info->scope = scope_of_rule(rule);
+		info->dormant = rule->dormant;
+		builder->out->header.has_dormant |= rule->dormant;
 		info->tier = (uint16_t)rule->tier->index;
 		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
 		info->next_resolver = infos[i + 1].next_resolver;

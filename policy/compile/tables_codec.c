@@ -193,6 +193,7 @@ static void code_ruleset(struct codec *codec, struct compiled_ruleset *ruleset)
 		codec_plain(codec, ruleset->rules[i]);
 		codec_require(codec, rule_info_valid(&ruleset->rules[i], header->nr_rules));
 	}
+	codec_require(codec, !ruleset->rules[header->nr_rules].dormant);
 	codec_plain_array(codec, ruleset->refs, ruleset->nr_refs);
 	codec_number(codec, ruleset->nr_chunks, UINT32_MAX);
 	code_capacity(codec, &ruleset->capacity_chunks, ruleset->nr_chunks);

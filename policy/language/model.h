@@ -343,8 +343,9 @@ struct rule {
 	/* a generated rule that directly follows this one, or NULL; a `server-name` rule for HTTPS
 	 * implies one that rejects QUIC */
 	struct rule *implies;
-	bool off;   /* not active now, see policy_set_time() */
-	bool names; /* it uses host names */
+	bool off;     /* not active now, see policy_set_time() */
+	bool dormant; /* off, but compiled, since its schedule will make it active */
+	bool names;   /* it uses host names */
 	/* the rule allows public host names, but not if they resolve to private addresses */
 	bool public_only;
 	bool resolver; /* its destinations are trusted DNS resolvers */

@@ -470,6 +470,7 @@ static void code_rule_options(struct codec *codec, struct rule *rule)
 	codec_number(codec, rule->max_flows, RULE_MAX_LIMIT);
 	code_optional_text(codec, &rule->comment);
 	codec_bool(codec, rule->off);
+	codec_bool(codec, rule->dormant);
 	codec_bool(codec, rule->names);
 	codec_bool(codec, rule->public_only);
 	codec_bool(codec, rule->resolver);

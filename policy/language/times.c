@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "policy/language/build.h"
+#include "policy/language/period.h"
 #include "common/base/util.h"
 
 #define NS_PER_SECOND 1000000000ULL
@@ -225,6 +226,82 @@ int64_t rule_end(const struct rule *rule)
 	return INT64_MAX;
 }
 
+/* Returns the minutes from `minute` of a day to the next one at which a schedule could switch. */
+static int minutes_to_boundary(const struct rule_times *times, int minute)
+{
+	int next = DAY_MINUTES;
+
+	list_for_each (hours, &times->schedule) {
+		if (hours->from > minute)
+			next = MIN(next, hours->from);
+		if (hours->to > minute)
+			next = MIN(next, hours->to);
+	}
+	return next - minute;
+}
+
+/* Returns the minutes until the schedule switches, unless the clocks shift. 0: it never does. */
+static int minutes_to_switch(const struct rule_times *times, struct tm local)
+{
+	const bool holds = schedule_includes(times, &local);
+
+	for (int total = 0; total <= 7 * DAY_MINUTES;) {
+		const int minute = local.tm_hour * 60 + local.tm_min;
+		const int step = minutes_to_boundary(times, minute);
+
+		total += step;
+		local.tm_wday = (local.tm_wday + (minute + step) / DAY_MINUTES) % 7;
+		local.tm_hour = (minute + step) % DAY_MINUTES / 60;
+		local.tm_min = (minute + step) % 60;
+		if (schedule_includes(times, &local) != holds)
+			return total;
+	}
+	return 0;
+}
+
+/* Returns when the schedule first switches on or off after `from`. INT64_MAX: not before the rule
+ * ends. */
+static int64_t next_switch(const struct policy_zones *zones, const struct rule_times *times,
+			   int64_t from)
+{
+	int64_t at = from - from % 60;
+	struct tm local;
+	bool holds;
+
+	if (!times->schedule.nr || from >= times->end)
+		return INT64_MAX;
+	zones->local(times->schedule_zone, at, &local);
+	holds = schedule_includes(times, &local);
+	while (schedule_includes(times, &local) == holds) {
+		const long offset = local.tm_gmtoff;
+		int64_t minutes = minutes_to_switch(times, local);
+
+		if (!minutes)
+			return INT64_MAX;
+		/* Approach a shift of the clocks in shorter steps. */
+		zones->local(times->schedule_zone, at + minutes * 60, &local);
+		while (local.tm_gmtoff != offset && minutes > 1) {
+			minutes /= 2;
+			zones->local(times->schedule_zone, at + minutes * 60, &local);
+		}
+		at += minutes * 60;
+	}
+	return at < times->end ? at : INT64_MAX;
+}
+
+struct rule_period rule_next_period(const struct policy *policy, const struct rule *rule)
+{
+	const struct rule_times *times = rule->times;
+	struct rule_period period = {};
+
+	if (rule->off)
+		period.begin = next_switch(policy->zones, times, policy->now);
+	period.end = next_switch(policy->zones, times, MAX(period.begin, policy->now));
+	period.next_begin = next_switch(policy->zones, times, period.end);
+	period.end = MIN(period.end, rule_end(rule));
+	return period;
+}
+
 const char *utc_text(int64_t time, char text[UTC_TEXT_LEN])
 {
 	struct tm tm = {};
@@ -255,6 +332,13 @@ static bool holds_now(struct policy *policy, struct rule_times *times)
 	return schedule_includes(times, &local);
 }
 
+static void select_rule(struct rule *rule, bool off, bool dormant)
+{
+	rule->off = off;
+	for (; rule; rule = rule->implies)
+		rule->dormant = dormant;
+}
+
 bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t start,
 		     int64_t now)
 {
@@ -265,14 +349,16 @@ bool policy_set_time(struct policy *policy, const struct policy_zones *zones, in
 	policy->next = INT64_MAX;
 	for (size_t i = 0; policy->timed && i < policy->nr_rules; i++) {
 		struct rule *rule = policy->rules_by_id[i];
-		const bool was_off = rule->off;
+		bool off, dormant;
 
 		if (!rule->times)
 			continue;
 		if (start)
 			rule->times->start = start;
-		rule->off = !holds_now(policy, rule->times);
-		changed |= was_off != rule->off;
+		off = !holds_now(policy, rule->times);
+		dormant = off && now < rule->times->end;
+		changed |= off != rule->off || dormant != rule->dormant;
+		select_rule(rule, off, dormant);
 	}
 	return changed;
 }
@@ -304,7 +390,7 @@ bool policy_inherit_starts(struct policy *policy, const struct policy *previous,
 void policy_select_all(struct policy *policy)
 {
 	for (size_t i = 0; i < policy->nr_rules; i++)
-		policy->rules_by_id[i]->off = false;
+		select_rule(policy->rules_by_id[i], false, false);
 }
 
 bool policy_selects_all(const struct policy *policy)

@@ -29,24 +29,32 @@ static void wait_seconds(int seconds)
 	poll(NULL, 0, seconds * 1000);
 }
 
-/* Writes a policy with these rules, and with an operator's tier for the tag `heavy`. That tier
- * passes a limit of the compiler when its schedule begins, in one to two minutes. */
+/* Writes a policy with these rules, and with an operator's tier for the tag `heavy`. Some rules of
+ * that tier have just ended. With them it passes a limit of the compiler. */
 static bool writes_heavy(const char *rules)
 {
-	const time_t begin = time(NULL) / 60 + 2;
+	const time_t end = time(NULL) - 1;
+	char date[32];
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
 	FILE *out = open_memstream(&text, &bytes);
 
+	strftime(date, sizeof(date), "%F %T", gmtime(&end));
 	fprintf(out, BASE "tier more {\n%s}\ntier heavy {\n", rules);
 	for (int i = 1; i <= 300; i++)
 		fprintf(out, "v%d: drop in vlan %d applied-to tag heavy\n", i, i);
 	for (int i = 1; i < 64; i++)
-		fprintf(out, "d%d: drop in dscp %d schedule \"%02ld:%02ld-%02ld:00\"\n", i, i,
-			begin / 60 % 24, begin % 60, (begin / 60 + 3) % 24 + 1);
+		fprintf(out, "d%d: drop in dscp %d until \"%s\"\n", i, i, date);
 	fputs("}\n", out);
 	fclose(out);
 	return writes(POLICY_FILE, text);
+}
+
+/* Sets the clock back to before the end of those rules, and then waits. */
+static void revive_heavy(int seconds)
+{
+	world->clock_offset_s -= 3600;
+	wait_seconds(seconds);
 }
 
 static bool lags(void)
@@ -122,7 +130,7 @@ static void test_limit(void)
 		CHECK(does("group add staff 10.77.0.32 --for 200s"));
 		CHECK(does("block 10.77.0.40/30 --for 200s") && does("block 10.77.0.41"));
 		CHECK(does("status") && handshake(&visit));
-		wait_seconds(125);
+		revive_heavy(125);
 		CHECK(fails("status", 1, LAGS "*" LIMIT));
 		CHECK(fails("group add vendors 10.77.0.33", 1, LIMIT));
 	}
@@ -184,7 +192,7 @@ static void test_revert_at_start(void)
 		CHECK(writes(POLICY_FILE, BASE "tier more {\nnew: allow in service tcp 26\n}\n"));
 		CHECK(does("policy apply --confirm 130s " POLICY_FILE));
 		CHECK(adds_vport(3, "--tag heavy=1") && reaches(20, 1, 26) && !lags());
-		wait_seconds(135);
+		revive_heavy(135);
 		CHECK(lags() && !reaches(20, 1, 26) && reaches(20, 1, 80));
 		CHECK(does("vport del vm3") && recovers());
 	}
@@ -192,7 +200,7 @@ static void test_revert_at_start(void)
 	{
 		CHECK(writes_heavy("") && does("policy apply " POLICY_FILE));
 		CHECK(enforces(BASE "tier more {\nnew: allow in service tcp 26\n}\n"));
-		wait_seconds(125);
+		revive_heavy(125);
 		CHECK(adds_vport(3, "--tag heavy=1") && reaches(20, 1, 26) && !lags());
 		CHECK(shows("policy rollback", "only in part"));
 		CHECK(lags() && !reaches(20, 1, 26) && reaches(20, 1, 80));
@@ -205,7 +213,7 @@ static void test_revert_at_start(void)
 		CHECK(does("policy apply --confirm 130s " POLICY_FILE));
 		CHECK(adds_vport(3, "--tag heavy=1") && reaches(20, 1, 26));
 		dfwd_end(SIGKILL);
-		wait_seconds(170);
+		revive_heavy(170);
 		CHECK(dfwd_start() && lags() && !reaches(20, 1, 26) && reaches(20, 1, 80));
 	}
 	TEST("removing the vport that needs too much ends the problem")
@@ -456,7 +464,7 @@ static void test_cluster(void)
 	{
 		on(1);
 		CHECK(adds_vport(2, "") && adds_vport(3, "--tag heavy=1"));
-		wait_seconds(125);
+		revive_heavy(125);
 		CHECK(dfwd_restarts() && until(sees_all));
 		on(0);
 		CHECK(dfwctl("group add vendors 10.77.0.33") > 0 && has_words(printed, LAGS));

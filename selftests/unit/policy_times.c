@@ -4,6 +4,7 @@
 #include "libdfw/model/policy/zones.h"
 #include "policy/analyse/diff.h"
 #include "policy/analyse/lint.h"
+#include "policy/language/period.h"
 #include "selftests/unit/policy_files.h"
 #include "common/base/util.h"
 
@@ -31,9 +32,12 @@ static bool holds_since(const char *clauses, const char *begin, const char *now)
 	if (!policy || !CHECK(policy_check_zones(policy, &host_zones, &errors) == 0))
 		return false;
 	policy_set_time(policy, &host_zones, utc(begin), utc(now));
-	if (CHECK(policy_compile(policy, &vport, 1, &compiled, &errors) == 0))
-		holds = compiled->rulesets[compiled->vports[0].ruleset[DFW_IN]].header.nr_rules ==
-			1;
+	if (CHECK(policy_compile(policy, &vport, 1, &compiled, &errors) == 0)) {
+		const struct compiled_ruleset *in =
+			&compiled->rulesets[compiled->vports[0].ruleset[DFW_IN]];
+
+		holds = in->header.nr_rules == 1 && !in->rules[0].dormant;
+	}
 	compiled_free(compiled);
 	policy_free(policy);
 	return holds;
@@ -130,6 +134,48 @@ static char *many_schedules(int nr, bool ends)
 	}
 	fclose(out);
 	return text;
+}
+
+/* Finds the first minute from `at` on in which the rule is (not) `off`, by trying each. */
+static int64_t first_minute(struct policy *policy, int64_t at, bool off)
+{
+	for (int minute = 0; at != INT64_MAX && minute < 15 * 24 * 60; minute++, at += 60) {
+		policy_set_time(policy, &host_zones, 0, at);
+		if (policy->rules[0]->off == off)
+			return at;
+	}
+	return INT64_MAX;
+}
+
+static void test_periods(void)
+{
+	static const char *const clauses[] = {
+		ON("sun 02:15-02:45 Europe/Berlin"),
+		ON("sat 22:00-06:00, sun 12:00-13:00 Europe/Berlin"),
+		ON("1:30-2:30 Europe/Berlin") " until \"2026-10-25 01:10\"",
+		ON("mon-fri"),
+	};
+	static const char *const times[] = {"2026-03-28 23:00", "2026-10-24 23:45"};
+
+	TEST("a rule's next period is what trying each minute finds, also when clocks shift")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(clauses) * ARRAY_SIZE(times); i++) {
+			const int64_t now = utc(times[i % ARRAY_SIZE(times)]);
+			struct rule_period period;
+			struct policy *policy;
+			char source[256];
+
+			snprintf(source, sizeof(source), "a: allow in %s",
+				 clauses[i / ARRAY_SIZE(times)]);
+			policy = must_parse(source);
+			policy_set_time(policy, &host_zones, 1, now + 20);
+			period = rule_next_period(policy, policy->rules[0]);
+			CHECK_EQ(MAX(period.begin, now), first_minute(policy, now, false));
+			CHECK_EQ(period.end, first_minute(policy, MAX(period.begin, now), true));
+			CHECK_EQ(period.next_begin, first_minute(policy, period.end, false));
+			policy_free(policy);
+		}
+	}
 }
 
 static void test_all_hours(void)
@@ -267,6 +313,7 @@ int main(void)
 		free(text);
 		policy_free(policy);
 	}
+	test_periods();
 	test_all_hours();
 	return check_done();
 }

@@ -61,6 +61,9 @@ void host_begin(void)
 	HOST_MAP(packets);
 	HOST_MAP(queries);
 	HOST_MAP(overrides);
+	HOST_MAP(next_deadline);
+	HOST_MAP(rule_deadlines);
+	HOST_MAP(member_deadlines);
 	HOST_MAP(decisions);
 	HOST_MAP(hellos);
 	HOST_MAP(dns_messages);
