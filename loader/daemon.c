@@ -704,7 +704,7 @@ int daemon_run(struct dfwd *d)
 		return r;
 	notify("STOPPING=1");
 	if (!d->instance.detached)
-		bridge_guard_save_host(&d->bridge_guard);
+		bridge_guard_save(&d->bridge_guard);
 	log_info(d->instance.detached ? "enforcement has ended; nothing is left in the kernel"
 				      : "leaving; enforcement continues");
 	return 0;

@@ -146,9 +146,11 @@ const char man_events[] =
 
 const char man_guards[] =
 	".SH GUARDS\n"
-	"A new device is open until dfwd has attached to it.\n"
-	"A guard closes that gap: it blocks each device that is not trusted, until a vport\n"
-	"filters it.\n"
+	"A guard blocks a device until a vport filters it, also while dfwd is stopped.\n"
+	"Each device that a vport or a pattern of dfwd's configuration names has one, unless\n"
+	"it is a macvtap or on Open vSwitch.\n"
+	"A vport that has only a MAC guards all taps named vnet*, and dfwd opens the others.\n"
+	"The commands extend that to each device that is not trusted.\n"
 	"A device whose vport is in the state open is blocked, too.\n"
 	".B status\n"
 	"lists the guards, their faults, the blocked devices, and the dropped packets.\n"

@@ -82,6 +82,8 @@ int device_attach(struct enforcer *enforcer, struct vport *vport, uint32_t ifind
 	if (links_get(ifindex, &link) < 0)
 		link = (struct link_event){};
 	device_note_link(vport, &link);
+	if (!spec_is_host(vport->spec))
+		bridge_guard_attached(enforcer->bridge_guard, &link);
 	resync_flows(enforcer->vports, vport);
 	vports_reindex(enforcer->vports, vport);
 	if (holder)

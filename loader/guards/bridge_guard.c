@@ -32,7 +32,11 @@
 #define LOOK_NS	  1000000000ULL	 /* interval for checking the rules, which other tools may flush */
 #define ANSWER_NS 10000000000ULL /* how long a command waits for Open vSwitch */
 #define RETRY_NS  60000000000ULL /* retry interval while nft is not installed */
-#define KEY_BYTES (sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
+/* An update for named devices is followed by a pause of this many times its duration. Their new
+ * devices are blocked meanwhile by early_block.h. */
+#define NAMING_PAUSE	8
+#define NAMING_RETRY_NS 10000000000ULL
+#define KEY_BYTES	(sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
 #define LACKS_RULES "nftables lacks its rules; dfwd's log says why"
 
@@ -93,6 +97,41 @@ static void add_switches(struct bridge_guard *guard, const char *instance,
 	}
 }
 
+static void list_guests(const struct bridge_guard *guard, struct guest_devices *guests)
+{
+	if (guard->is_offline)
+		guest_devices_read(guests, guard->instance, true);
+	else
+		guest_devices_collect(guests, guard->vports);
+}
+
+static bool has_followers_guard(const json_t *guards)
+{
+	const char *key;
+	json_t *trusted;
+
+	json_object_foreach ((json_t *)guards, key, trusted)
+		if (strncmp(key, PORT_GUARD_KEY, strlen(PORT_GUARD_KEY)) == 0)
+			return true;
+	return false;
+}
+
+/* Brings guard->named up to date. Returns whether it has changed. */
+static bool renew_named(struct bridge_guard *guard)
+{
+	_cleanup_(guest_devices_free) struct guest_devices guests = {};
+	struct named_guard next = {};
+	bool has_changed;
+
+	list_guests(guard, &guests);
+	named_guard_fill(&next, &guests, guard->vports, has_followers_guard(guard->guarded));
+	has_changed = !named_guards_equal(&next, &guard->named);
+	named_guard_free(&guard->named);
+	guard->named = next;
+	guard->naming.changes = guard->vports->changes + 1;
+	return has_changed;
+}
+
 static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct guard_scan *scan)
 {
 	int r = 0;
@@ -106,7 +145,10 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 	scan->guards = wanted_guards(&guard->instance->config, guarded);
 	scan->all_bridges = guard->no_bridge_names || !names_all_bridges(scan->guards);
 	scan->leaving = guard->leaving;
-	if (json_object_size(scan->guards))
+	scan->named = &guard->named;
+	if (!named_guard_is_empty(scan->named))
+		list_guests(guard, &scan->guests);
+	if (guard_scan_has_guards(scan))
 		r = link_table_read(&scan->table);
 	if (r < 0)
 		return fail_errno(r, "cannot list the devices for the guard");
@@ -364,7 +406,7 @@ static int write_boot_file(struct bridge_guard *guard)
 	if (guard->boot_text && strcmp(text, guard->boot_text) == 0)
 		return 0;
 	state_dir_path(guard->instance, "guard.nft", path);
-	if (!json_object_size(guard->scan.guards) && !guard->host.rules)
+	if (!guard_scan_has_guards(&guard->scan) && !guard->host.rules)
 		unlink(path);
 	else
 		r = file_replace(path, text, strlen(text));
@@ -433,7 +475,7 @@ struct u64_map bridge_guard_drops(const struct bridge_guard *guard, struct arena
 /* Writes the guards' drop counters to a file, since dfw-export may not read nftables. */
 static void publish_drops(struct bridge_guard *guard)
 {
-	const bool any = json_object_size(guard->scan.guards) || guard->tables[HOST_TABLE].text;
+	const bool any = guard_scan_has_guards(&guard->scan) || guard->tables[HOST_TABLE].text;
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *drops = NULL;
 	struct u64_map packets = {};
@@ -486,19 +528,12 @@ void bridge_guard_update_host(struct bridge_guard *guard)
 	update_host_tables(guard);
 }
 
-void bridge_guard_save_host(struct bridge_guard *guard)
-{
-	guard->host.refresh_ns = 0;
-	if (host_has_vport(guard->vports) && host_tables_outdated(&guard->host))
-		update_host_tables(guard);
-}
-
 /* Moves the devices that had to wait for the tables into or out of the group. */
 static int finish_group(struct bridge_guard *guard, bool loaded)
 {
 	int r;
 
-	if (loaded && !json_object_size(guard->scan.guards))
+	if (loaded && !guard_scan_has_guards(&guard->scan))
 		return guard_group_dissolve(guard->instance->name);
 	r = guard_group_assign(&guard->scan, loaded);
 	if (r < 0)
@@ -549,6 +584,48 @@ static int update_guards(struct bridge_guard *guard)
 	return r;
 }
 
+void bridge_guard_save(struct bridge_guard *guard)
+{
+	if (renew_named(guard) || (guard->naming.is_due && guard_scan_has_guards(&guard->scan)))
+		update_guards(guard);
+	guard->host.refresh_ns = 0;
+	if (host_has_vport(guard->vports) && host_tables_outdated(&guard->host))
+		update_host_tables(guard);
+}
+
+/* Follows the changes of vports and devices with the guard of named devices. Its cost grows with
+ * their number, so many changes share one update. */
+static void follow_names(struct bridge_guard *guard)
+{
+	const bool has_own_updates = !json_object_size(guard->scan.guards);
+	const uint64_t begin_ns = monotonic_ns();
+	bool is_due =
+		guard->naming.is_due && has_own_updates && guard_scan_has_guards(&guard->scan);
+	uint64_t end_ns;
+
+	if (begin_ns < guard->naming.next_ns)
+		return;
+	guard->naming.is_due = false;
+	if (guard->naming.changes != guard->vports->changes + 1)
+		is_due |= renew_named(guard);
+	if (!is_due)
+		return;
+	update_guards(guard);
+	end_ns = monotonic_ns();
+	guard->naming.next_ns = end_ns + NAMING_PAUSE * (end_ns - begin_ns);
+	if (guard->failed && has_own_updates)
+		guard->naming.next_ns = end_ns + NAMING_RETRY_NS;
+}
+
+void bridge_guard_attached(const struct bridge_guard *guard, const struct link_event *link)
+{
+	const bool only_names = guard->scan.guards && !json_object_size(guard->scan.guards);
+
+	/* After a failure the next scan moves it. */
+	if (only_names && !link->group && named_guard_covers(&guard->named, link))
+		links_set_group(link->ifindex, guard->scan.group);
+}
+
 void bridge_guard_repair(struct bridge_guard *guard)
 {
 	if (!notice_flush(guard))
@@ -578,12 +655,18 @@ void bridge_guard_tick(struct bridge_guard *guard)
 	bool update = read_switches(guard) || (dirty && json_object_size(guard->scan.guards));
 
 	guard->dirty = false;
+	guard->naming.is_due |= dirty || guard->failed;
 	if (due) {
+		const bool only_names = !json_object_size(guard->scan.guards) &&
+					guard_scan_has_guards(&guard->scan);
+
 		guard->check_ns = now_ns + LOOK_NS;
-		update |= notice_flush(guard) || guard->failed || guard->nr_switches;
+		update |=
+			notice_flush(guard) || (guard->failed && !only_names) || guard->nr_switches;
 	}
 	if (update)
 		update_guards(guard);
+	follow_names(guard);
 	update = host_devices_tick(guard->host.devices, dirty);
 	if (guard->tables[HOST_TABLE].text && host_tables_outdated(&guard->host))
 		update = true;
@@ -616,8 +699,10 @@ static int scan_with_switches(struct bridge_guard *guard, const json_t *guarded,
 static int settle_guards(struct bridge_guard *guard, uint64_t timeout_ns)
 {
 	const uint64_t until_ns = monotonic_ns() + timeout_ns;
-	int r = update_guards(guard);
+	int r;
 
+	renew_named(guard);
+	r = update_guards(guard);
 	guard->ask_switches = true;
 	ask_switches(guard);
 	while (r == 0 && await_switch(guard, until_ns))
@@ -726,6 +811,7 @@ void bridge_guard_close(struct bridge_guard *guard)
 	json_decref(TAKE_PTR(guard->guarded));
 	json_decref(TAKE_PTR(guard->published_drops));
 	guard_scan_free(&guard->scan);
+	named_guard_free(&guard->named);
 	for (size_t i = 0; i < GUARD_TABLES; i++)
 		free(TAKE_PTR(guard->tables[i].text));
 	free(TAKE_PTR(guard->boot_text));
@@ -891,6 +977,35 @@ static struct guard_status describe_port_guard(const struct bridge_guard *guard,
 	return status;
 }
 
+/* Adds the faults of the guard of named devices, which is not listed otherwise. */
+static void add_named_faults(const struct bridge_guard *guard, struct arena *arena,
+			     struct guard_status_list *list)
+{
+	const struct guard_scan *scan = &guard->scan;
+	struct guard_status status = {.name = "vports", .kind = GUARD_OF_BRIDGE, .exists = true};
+
+	if (named_guard_is_empty(&guard->named))
+		return;
+	for (size_t i = 0; scan->devices && i < scan->table.nr; i++) {
+		const struct link_event *link = &scan->table.links[i];
+
+		if (link->on != LINK_ON_OVS || scan->devices[i].ovs || !scan->devices[i].filtered ||
+		    !named_guard_covers(&guard->named, link))
+			continue;
+		status.kind = GUARD_OF_OVS;
+		status.fault = arena_printf(arena,
+					    "%s is on Open vSwitch, where its VM would restart "
+					    "unfiltered while dfwd is stopped: run `dfwctl bridge "
+					    "guard` for that bridge",
+					    link->name);
+		break;
+	}
+	if (!tables_active(guard, GUARD_OF_BRIDGE) || !tables_active(guard, GUARD_OF_ROUTED))
+		status.fault = LACKS_RULES;
+	if (status.fault)
+		*list_push(arena, list) = status;
+}
+
 struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena)
 {
 	struct guard_status_list list = {};
@@ -909,6 +1024,7 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 			*list_push(arena, &list) = describe_guard(guard, arena, key);
 		}
 	}
+	add_named_faults(guard, arena, &list);
 	guard->failed |= notice_flush(guard);
 	update_host_tables(guard);
 	if (!tables_active(guard, GUARD_OF_HOST))
@@ -1208,8 +1324,8 @@ static int find_stand_ins(const struct instance *instance, struct db *db, struct
 int guard_once(const struct instance *instance)
 {
 	_cleanup_(stand_ins_free) struct stand_ins all = {};
-	_cleanup_(bridge_guard_close) struct bridge_guard guard = {.instance = instance,
-								   .vports = &all.vports};
+	_cleanup_(bridge_guard_close) struct bridge_guard guard = {
+		.instance = instance, .vports = &all.vports, .is_offline = true};
 	_cleanup_close_ int lock = -1;
 	_cleanup_db_ struct db *db = NULL;
 	int r = state_db_read_at(instance->state_dir, &db);

@@ -8,7 +8,8 @@
 
 /* A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
  * dead. It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
- * A device that a guard lets pass is called open.
+ * A device that a guard lets pass is called open. The devices that vports name have a guard without
+ * any command, see named_guard.h.
  *
  * guard_scan.h decides which devices are open, guard_group.h puts them into a device group, and
  * guard_tables.h writes the rules for nftables. A new device is in no such group, so it is blocked
@@ -25,6 +26,13 @@ struct bridge_guard {
 	/* The guards added by commands, each with its trusted devices: {"br0": ["eth0"],
 	 * "routed:tap*": []}. */
 	json_t *guarded;
+	struct named_guard named;
+	struct {
+		uint64_t changes; /* of the vports, plus 1, when `named` was made */
+		bool is_due;	  /* devices have changed since */
+		uint64_t next_ns; /* the earliest time for the next update */
+	} naming;
+	bool is_offline;	/* dfwd does not run, so the vports are known only from state.db */
 	struct guard_scan scan; /* the latest device scan */
 	struct {
 		char *text;    /* the nft script last loaded; NULL: unknown, or no table */
@@ -62,9 +70,11 @@ void bridge_guard_refresh(struct bridge_guard *guard);
 void bridge_guard_configure(struct bridge_guard *guard);
 /* Updates the devices and the tables of the vports that protect the host. Errors are logged. */
 void bridge_guard_update_host(struct bridge_guard *guard);
-/* Gives the host's tables and the boot script the changes that still wait for a tick. Call it
- * before dfwd leaves. Errors are logged. */
-void bridge_guard_save_host(struct bridge_guard *guard);
+/* Gives the tables and the boot script the changes that still wait for a tick. Call it before dfwd
+ * leaves. Errors are logged. */
+void bridge_guard_save(struct bridge_guard *guard);
+/* Lets a guest's device pass that a vport has just begun to filter, if that needs no scan. */
+void bridge_guard_attached(const struct bridge_guard *guard, const struct link_event *link);
 /* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport
  * has kept the device. */
 void bridge_guard_blocked(struct bridge_guard *guard, uint32_t ifindex);

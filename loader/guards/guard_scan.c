@@ -309,6 +309,20 @@ static void judge_by_port_guards(const struct guard_scan *scan,
 	}
 }
 
+/* Applies the guard of named devices to a device that no other guard covers. It ends with a
+ * device's vport, so it spares one that is about to lose that. */
+static void judge_by_name(const struct guard_scan *scan, const struct link_event *link)
+{
+	struct scanned_device *device = scanned(scan, link);
+	const bool passes_nftables = is_routed(link) || link->on == LINK_ON_BRIDGE;
+
+	if (device->kind || !passes_nftables || !named_guard_covers(scan->named, link))
+		return;
+	device->kind = guard_kind_for(link);
+	device->open = device->filtered || device->trusted || link->ifindex == scan->leaving ||
+		       !guest_devices_have(&scan->guests, link);
+}
+
 /* Records an error for a guard that names this device, but cannot have any effect on it. */
 static void check_subject(struct guard_scan *scan, const struct link_event *link)
 {
@@ -387,11 +401,20 @@ void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t
 		judge_device(scan, &links[i]);
 	for (size_t i = 0; i < scan->table.nr; i++)
 		judge_by_port_guards(scan, &port_guards, &links[i]);
+	for (size_t i = 0; scan->named && i < scan->table.nr; i++)
+		judge_by_name(scan, &links[i]);
+}
+
+bool guard_scan_has_guards(const struct guard_scan *scan)
+{
+	return json_object_size(scan->guards) ||
+	       (scan->named && !named_guard_is_empty(scan->named));
 }
 
 void guard_scan_free(struct guard_scan *scan)
 {
 	link_table_free(&scan->table);
+	guest_devices_free(&scan->guests);
 	json_decref(scan->guards);
 	json_decref(scan->faults);
 	free(scan->devices);

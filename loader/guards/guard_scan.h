@@ -6,6 +6,7 @@
 #include "libdfw/model/vports/link_table.h"
 #include "loader/kernel/ovs.h"
 #include "loader/state/vports.h"
+#include "loader/guards/named_guard.h"
 #include "loader/guards/port_guards.h"
 
 /* A guard blocks the ports of a bridge, or routed devices, that have no vport and are not trusted.
@@ -30,9 +31,11 @@ struct guard_scan {
 	/* Each guard with its trusted devices: {"br0": ["eth0"], "routed:tap*": []}. The scan owns
 	 * the reference. */
 	json_t *guards;
-	bool all_bridges; /* nftables cannot tell the guarded bridges from others */
-	uint32_t group;	  /* the device group of open devices, see guard_group.h */
-	uint32_t leaving; /* a device that is about to lose its vport, or 0 */
+	const struct named_guard *named; /* NULL: the scan leaves it out */
+	struct guest_devices guests;	 /* the devices that `named` blocks; the scan owns them */
+	bool all_bridges;		 /* nftables cannot tell the guarded bridges from others */
+	uint32_t group;			 /* the device group of open devices, see guard_group.h */
+	uint32_t leaving;		 /* a device that is about to lose its vport, or 0 */
 	const struct string_list *uplinks; /* their names after a change; NULL: those of `vports` */
 	struct link_table table;
 
@@ -47,6 +50,8 @@ void guard_scan_free(struct guard_scan *scan);
 /* Fills in the results. `switches` names the ports of Open vSwitch. */
 void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t nr);
 
+/* Whether there is a guard of any kind. */
+bool guard_scan_has_guards(const struct guard_scan *scan);
 /* The result for a device; NULL: the scan has not seen it. */
 const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
 /* Whether the guard `key` covers the switch or routed device `name`. The only wildcard is a

@@ -3,7 +3,8 @@
  * routed devices, to which that applies. A device may pass traffic if it is in the group of
  * guard_group.h. The set `open` lists the few that may although they are not.
  *
- * A follower's guards cover only the devices that match a name or a pattern. */
+ * A follower's guards cover only the devices that match a name or a pattern, and so does
+ * that of named_guard.h. */
 #include <fnmatch.h>
 #include <limits.h>
 #include <linux/netfilter.h>
@@ -33,11 +34,12 @@ static const struct end {
 	const char *group;
 	const char *index;
 	const char *name;
+	const char *kind;
 	const char *bridge;
 	const char *hook;
 } ends[] = {
-	{"sender", "iifgroup", "iif", "iifname", "meta ibrname", "ingress"},
-	{"receiver", "oifgroup", "oif", "oifname", "meta obrname", "egress"},
+	{"sender", "iifgroup", "iif", "iifname", "meta iifkind", "meta ibrname", "ingress"},
+	{"receiver", "oifgroup", "oif", "oifname", "meta oifkind", "meta obrname", "egress"},
 };
 
 struct table_writer {
@@ -93,7 +95,8 @@ bool guard_table_needed(const struct guard_table *table, const struct guard_scan
 				return true;
 		return false;
 	}
-	return has_operators_guard(table, scan) || port_guards_in(&arena, table, scan).nr > 0;
+	return !named_guard_is_empty(scan->named) || has_operators_guard(table, scan) ||
+	       port_guards_in(&arena, table, scan).nr > 0;
 }
 
 /* ---- Sets ------------------------------------------------------------------------------------ */
@@ -125,6 +128,8 @@ static void write_guest_set(const struct table_writer *out)
 	list_for_each (guard, &guards)
 		if (is_in_guest_set(guard))
 			add_set_name(out, "guests", guard->ports);
+	dict_for_each_key (name, &out->scan->named->names)
+		add_set_name(out, "guests", name);
 }
 
 static void write_named_sets(const struct table_writer *out)
@@ -235,34 +240,50 @@ static void write_port_drop(const struct table_writer *out, const struct end *en
 	fputs("\t\t}\n", out->file);
 }
 
-/* Writes the rules for the followers' guards. They may match more names than a pattern does. */
+/* Ends a rule that has matched a guarded name. */
+static void write_name_verdict(const struct table_writer *out, const struct end *end)
+{
+	if (out->table->kind == GUARD_OF_ROUTED)
+		fprintf(out->file, "jump %s\n", end->chain);
+	else
+		fputs(GUARD_DROP, out->file);
+}
+
+/* Writes the rules for the guards that go by a device's name. They may match more names than a
+ * pattern does. */
 static void write_port_guards(const struct table_writer *out, const struct end *end)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct port_guard_list guards = port_guards_in(&arena, out->table, out->scan);
-	bool has_set_rule = false;
+	bool has_guests = dict_size(&out->scan->named->names) > 0;
 
 	list_for_each (guard, &guards) {
 		const int prefix = port_guard_prefix(guard);
 
-		if (is_in_guest_set(guard) && has_set_rule)
+		has_guests |= is_in_guest_set(guard);
+		if (is_in_guest_set(guard))
 			continue;
 		fputs("\t\t", out->file);
-		if (is_in_guest_set(guard)) {
-			fprintf(out->file, "%s @guests ", end->name);
-			has_set_rule = true;
-		} else if (port_guard_is_exact(guard)) {
+		if (port_guard_is_exact(guard))
 			fprintf(out->file, "%s \"%s\" ", end->name, AS_BYTES(guard->ports));
-		} else if (prefix > 0) {
+		else if (prefix > 0)
 			fprintf(out->file, "%s \"%.*s*\" ", end->name, prefix, guard->ports);
-		}
 		if (out->table->kind == GUARD_OF_ROUTED) {
-			fprintf(out->file, "jump %s\n", end->chain);
+			write_name_verdict(out, end);
 			continue;
 		}
 		if (!streq(guard->bridge, "*"))
 			write_subject(out, end, guard->bridge);
 		write_port_drop(out, end, guard);
+	}
+	if (has_guests) {
+		fprintf(out->file, "\t\t%s @guests ", end->name);
+		write_name_verdict(out, end);
+	}
+	dict_for_each_key (prefix, &out->scan->named->prefixes) {
+		fprintf(out->file, "\t\t%s \"%s*\" %s " NAMED_GUARD_KINDS " ", end->name, prefix,
+			end->kind);
+		write_name_verdict(out, end);
 	}
 }
 

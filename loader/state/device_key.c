@@ -13,6 +13,7 @@ void device_key_set(struct device_key *key, const struct vport_spec *spec)
 	if (!spec->found)
 		strcpy(key->name, spec->dev);
 	key->stable = spec_names_device(spec);
+	key->is_followed = spec_follower(spec);
 	key->nr_macs = (uint8_t)spec->nr_macs;
 	for (size_t i = 0; i < spec->nr_macs; i++)
 		memcpy(key->macs[i], spec->macs[i].bytes, sizeof(key->macs[i]));

@@ -16,6 +16,7 @@ struct device_key {
 	char name[DEVICE_NAME_LEN]; /* empty: only the MACs identify the device */
 	/* the name alone identifies the device, even a tap with another guest's MAC */
 	bool stable;
+	bool is_followed; /* the vport is a follower's */
 	uint8_t nr_macs;
 	uint8_t macs[DFW_VPORT_MACS][6];
 };

@@ -21,7 +21,8 @@ BuildRequires: libbpf-devel >= 1.1 libcurl-devel >= 7.87 libxdp-devel >= 1.3 sql
 BuildRequires: cjose-devel elfutils-libelf-devel expat-devel glib2-devel gnutls-devel jansson-devel
 BuildRequires: libcap-ng-devel libfixbuf-devel libmicrohttpd-devel libmnl-devel libpcap-devel
 BuildRequires: libseccomp-devel libsodium-devel nanomsg-devel ncurses-devel openssl-devel zlib-devel
-Recommends:    iproute nftables
+Requires:      nftables
+Recommends:    iproute
 
 %description
 dfw decides every packet of a host's virtual machines and containers in the

@@ -36,12 +36,13 @@ installed() {
                 apt-get install -y ./build/deb/dfw-sync_*.deb" ||
         return 1
     came=$(grep -c '^Setting up' "$TMP/out")
-    others=$(sed -n 's/^Setting up \([^ :]*\).*/\1/p' "$TMP/out" | grep -Ev '^(dfw|lib|netbase$)')
+    others=$(sed -n 's/^Setting up \([^ :]*\).*/\1/p' "$TMP/out" |
+        grep -Ev '^(dfw|lib|netbase$|nftables$)')
     [[ -z $others ]] || because "more than libraries came along: $others"
 }
-# Other packages that the README assumes: its hooks need python3, and a guarded bridge nftables.
-READER="${DFW_READER:-python3} nftables"
-must "the packages install, and bring nothing but libraries and netbase" installed
+# Other packages that the README assumes: its hooks need python3.
+READER="${DFW_READER:-python3}"
+must "the packages install, and bring nothing but libraries, netbase and nftables" installed
 echo "# $came packages with those of dfw"
 reader() {
     saying "$MACHINE" run "$M" sh -c \

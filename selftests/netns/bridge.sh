@@ -166,10 +166,9 @@ it "the guard comes back after a flush of all nftables rules" flushed
 # An ARP request from the time when the VM was blocked may still be pending, and make a ping fail.
 opened() {
     ctl bridge open br0 >"$TMP/out" 2>&1 && until_true 30 pings "$WIRE" "${VM_IP[4]}" &&
-        [[ -z $(in_host nft list tables) ]] && in_group tap1 default && in_group up0 default ||
-        because "$(cat "$TMP/out")"
+        is_member tap1 && in_group up0 default || because "$(cat "$TMP/out")"
 }
-it "bridge open: the VM's traffic passes, and no table or device group is left" opened
+it "bridge open: the VM's traffic passes, and only the vports' devices stay in the group" opened
 
 configured() {
     printf '[bridges "br0"]\ntrust = up*\n[routed "cali*"]\ntrust = cali9\n' >"$TMP/bridge.conf"

@@ -295,9 +295,10 @@ static int answer_nftables(const struct mnl_socket *mnl, const struct nlmsghdr *
 	bool exists = message->nfgen_family == NFPROTO_BRIDGE && kernel_has_table();
 	char buffer[MESSAGE_BYTES];
 
-	/* These rules count as present, or dfwd would run nft for them each second. */
+	/* These rules and counters count as present, or dfwd would run nft for them each second. */
 	if (message->nfgen_family != NFPROTO_BRIDGE)
-		exists = NFNL_MSG_TYPE(request->nlmsg_type) == NFT_MSG_GETRULE;
+		exists = NFNL_MSG_TYPE(request->nlmsg_type) == NFT_MSG_GETRULE ||
+			 NFNL_MSG_TYPE(request->nlmsg_type) == NFT_MSG_GETOBJ;
 	if (!exists)
 		return -ENOENT;
 	answer(mnl, memcpy(buffer, request, request->nlmsg_len), request->nlmsg_seq);
