@@ -39,6 +39,8 @@ DFW_STEP bool transparent_passes(struct packet *p, const struct dfw_vport_config
 	/* An inspected flow's frame could match another rule, and so avoid its inspector. */
 	if (config->flags & DFW_VPORT_INSPECTED || vport_is_closed(p, config))
 		return false;
+	if (local_is_isolated(p, config))
+		return false;
 	slot = classify_named(p, config, true);
 	if (slot < 0)
 		return false;

@@ -196,6 +196,7 @@ static void connect_parts(struct dfwd *d)
 	d->learn.vports = &d->vports;
 	d->learn.realised = &d->realised;
 	d->learn.cluster_member = &d->editor.cluster_member;
+	learn_open(&d->learn);
 	d->name_lookups.realised = &d->realised;
 	d->editor.instance = &d->instance;
 	d->editor.object = &d->object;

@@ -350,7 +350,11 @@ enum vport_number {
 	VPORT_LEARNS_BY_DEFAULT = 30, /* a flag, see spec_learns_by_default() */
 	VPORT_SUCCESSOR = 40,	      /* u32: the host that the vport was handed over to */
 	VPORT_STEERING_TAG = 41, /* u16: the VLAN that names it in mirrored and inspected packets */
-	VPORT_RECORD = 42, /* the packed record of its VM, in as many attributes as it needs */
+	VPORT_RECORD = 42,     /* the packed record of its VM, in as many attributes as it needs */
+	VPORT_NO_CARRIER = 50, /* a flag, see struct vport_spec */
+	VPORT_VOUCHED = 51,    /* u32, likewise */
+	VPORT_UNCONFIRMED =
+		52, /* a flag: its host's dfwd is down, and gives no learned address up */
 };
 
 enum vport_state_bit {

@@ -58,6 +58,7 @@ add test etcd-client etcd-server
 add test lftp libusrsctp-dev vsftpd # FTP and SCTP
 add test bind9-dnsutils dnsperf knot-resolver unbound # DNS
 add test dhcpcd-base isc-dhcp-client # DHCP
+add test frr # VRRP
 add test fail2ban ufw # other firewalls
 add test prometheus
 add test libvirt-clients libvirt-daemon libvirt-daemon-driver-qemu # libvirt without its service

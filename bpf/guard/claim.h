@@ -17,6 +17,7 @@
  *			nobody has answered, and dfwd knows no other vport with the address.
  *			Otherwise the packet drops, and dfwd asks on the VM's behalf.
  *	claim_sample	the VM begins a flow from an unknown address, which no guard forbids
+ *	claim_lease	a DHCP server leases an address to the VM
  *	claim_answer	the VM answers a question of dfwd
  *	claim_hear	another station uses, probes for or calls an address that the vport has
  *			learned
@@ -79,21 +80,23 @@ DFW_STEP __u32 sibling_owned(const struct dfw_vport_config *own, const struct df
 	return config->next_sibling << SIBLING_SHIFT;
 }
 
-/* Returns the enum owned of an address that a sibling has, or 0. */
-DFW_STEP int siblings_owned(const struct dfw_vport_config *own, const struct dfw_addr *addr,
-			    __u32 bank)
+/* Returns the enum owned of an address that another vport in a ring has, or 0. The search begins
+ * with the slot `first` - 1. */
+DFW_STEP int ring_owned(const struct dfw_vport_config *own, const struct dfw_addr *addr,
+			__u32 first, __u32 bank)
 {
-	__u32 next;
+	__u32 next = first;
 
 	if (!own)
 		return 0;
-	next = own->next_sibling;
 	for (int i = 0; i < DFW_MAX_SIBLINGS && next && next - 1 != own->slot; i++) {
 		const __u32 found = sibling_owned(own, addr, next - 1, bank);
 
 		if (found & OWNED)
 			return found;
 		next = found >> SIBLING_SHIFT;
+		if (next == first)
+			break;
 	}
 	return 0;
 }
@@ -106,13 +109,22 @@ static __always_inline int vm_owned(const struct packet *p, const struct dfw_vpo
 
 	if (likely(owned & OWNED))
 		return owned;
-	return owned | siblings_owned(config, addr, p->bank);
+	return owned | ring_owned(config, addr, config->next_sibling, p->bank);
 }
 
 static __always_inline bool vm_owns(const struct packet *p, const struct dfw_vport_config *config,
 				    const struct dfw_addr *addr)
 {
-	return vport_owns(config, addr) || siblings_owned(config, addr, p->bank);
+	return vport_owns(config, addr) || ring_owned(config, addr, config->next_sibling, p->bank);
+}
+
+/* Does the packet's local address belong to a quarantined NIC of the VM, and not to this one? */
+static __always_inline bool local_is_isolated(const struct packet *p,
+					      const struct dfw_vport_config *config)
+{
+	return unlikely(config->isolated_sibling) &&
+	       ring_owned(config, &p->key.local, config->isolated_sibling, p->bank) &&
+	       !(vport_owned(config, &p->key.local) & (OWNED_ALONE | OWNED_TOO));
 }
 
 /* ---- Evidence -------------------------------------------------------------------------------- */
@@ -212,9 +224,25 @@ static __always_inline int claim_reason(const struct packet *p, int spoofing)
 	return p->flags & PACKET_PENDING ? DFW_REASON_ADDRESS_PENDING : spoofing;
 }
 
+/* Reports that a DHCP server has leased the address to the VM. The map keeps that in case dfwd
+ * misses the event. A neighbour can forge a lease, so it counts only where the VM would wait
+ * without it. */
+static __always_inline void claim_lease(struct packet *p, const struct dfw_vport_config *config,
+					const struct dfw_addr *addr)
+{
+	const struct dfw_probe_key key = probe_key(p, addr, DFW_PROBE_LEASE);
+	const int owned = vport_owned(config, addr);
+	const __u64 now_ns = p->now_ns;
+
+	if (vport_only_observes(config) || (owned & OWNED && !(owned & OWNED_LEARNED)))
+		return;
+	bpf_map_update_elem(&probes, &key, &now_ns, BPF_ANY);
+	claim_tell(p, addr, DFW_CLAIM_GIVEN);
+}
+
 /* May the VM use an address that its vport does not have yet? Reports the use to dfwd: as
  * DFW_CLAIM_FREE if it may, and otherwise as the enum dfw_claim `as`, unless that is 0. With
- * DFW_CLAIM_ASKED the VM only probes for it. */
+ * DFW_CLAIM_ASKED the VM only probes for it, and with DFW_CLAIM_GIVEN it gets a lease. */
 DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 {
 	const struct dfw_vport_config *config;
@@ -227,6 +255,10 @@ DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 		return false;
 	if (as == DFW_CLAIM_ASKED) {
 		probe_ask(p, addr);
+		return false;
+	}
+	if (as == DFW_CLAIM_GIVEN) {
+		claim_lease(p, config, addr);
 		return false;
 	}
 	if (probe_is_free(p, addr)) {
@@ -317,14 +349,6 @@ DFW_STEP bool claim_answer(struct packet *p, const struct dfw_addr *addr, bool p
 	return true;
 }
 
-static __always_inline bool claim_is_unheard(const struct packet *p, const struct dfw_addr *addr)
-{
-	const struct dfw_probe_key key = {.address = *addr, .kind = DFW_PROBE_UNHEARD};
-	const __u64 *until_ns = bpf_map_lookup_elem(&probes, &key);
-
-	return until_ns && p->now_ns < *until_ns;
-}
-
 /* Reports another station's ARP or ND about an address as the enum dfw_claim `as`, if the vport has
  * learned that address, and returns whether it has. Otherwise the station's use of the address may
  * answer a probe; `checks` is then `proves` of probe_hear. */
@@ -343,8 +367,6 @@ DFW_STEP bool claim_hear(struct packet *p, const struct dfw_addr *addr, __u32 as
 	}
 	if (as == DFW_CLAIM_USED || as == DFW_CLAIM_ANSWERED)
 		probe_hear(p, addr, checks);
-	if ((as == DFW_CLAIM_USED || as == DFW_CLAIM_ASKED) && claim_is_unheard(p, addr))
-		claim_tell(p, addr, as);
 	return false;
 }
 

@@ -176,6 +176,8 @@ static __always_inline int spoof_addresses(struct packet *p, const struct dfw_vp
 		return DFW_REASON_MARTIAN;
 	if (cast_to_many(p, config))
 		return DFW_REASON_DESTINATION_MAC;
+	if (local_is_isolated(p, config))
+		return DFW_REASON_SOURCE_ADDRESS;
 	if (!checks_addresses(config))
 		return VERDICT_PASS;
 	if (p->direction == DFW_OUT && !vm_owns(p, config, source))
@@ -196,7 +198,7 @@ static __always_inline int spoof_new_addresses(struct packet *p,
 		claim(p, &p->key.local, DFW_CLAIM_SENT);
 	if (reason != DFW_REASON_SOURCE_ADDRESS)
 		return reason;
-	if (!claim(p, &p->key.local, DFW_CLAIM_SENT))
+	if (local_is_isolated(p, config) || !claim(p, &p->key.local, DFW_CLAIM_SENT))
 		return claim_reason(p, reason);
 	p->flags |= PACKET_CLAIMS;
 	return VERDICT_PASS;
@@ -740,9 +742,7 @@ static __always_inline bool dhcp_answers_us(context_t *ctx, struct packet *p,
 	    !dhcp_names_us(ctx, p, config, &bootp))
 		return false;
 	addr_from_v4(&yours, arp_ip(bootp.your_ip));
-	/* A neighbour can forge a lease, so it counts only where the VM would wait without it. */
-	if (vport_learns(config) && !vport_only_observes(config) && !vport_owns(config, &yours) &&
-	    dhcp_acknowledges(ctx, offset)) {
+	if (vport_learns(config) && dhcp_acknowledges(ctx, offset)) {
 		__builtin_memcpy(p->headers.source_mac, bootp.client_mac,
 				 sizeof(p->headers.source_mac));
 		claim(p, &yours, DFW_CLAIM_GIVEN);
@@ -756,9 +756,54 @@ enum dhcp6_message {
 	DHCP6_RECONFIGURE = 10,
 };
 
+#define DHCP6_OPTION_IA_NA  3
+#define DHCP6_OPTION_IAADDR 5
+#define DHCP6_IA_NA_BYTES   12 /* before the options within it */
+#define DHCP6_VALID_AT	    20 /* the valid lifetime in an IAADDR */
+#define DHCP6_HEADER_BYTES  4
+#define DHCP6_MAX_OPTIONS   16
+
+/* Finds the first address with a valid lifetime in an IA_NA of a DHCPv6 message (RFC 8415 21.4,
+ * 21.6), and returns its offset, or 0. */
+static __always_inline __u32 dhcp6_find_lease(context_t *ctx, const struct packet *p)
+{
+	const __u32 end = p->headers.l4_offset + p->headers.l4_bytes;
+	__u32 offset = p->headers.l4_offset + sizeof(struct udp) + DHCP6_HEADER_BYTES;
+
+	for (int i = 0; i < DHCP6_MAX_OPTIONS; i++) {
+		const __u32 body = offset + 2 * sizeof(__be16);
+		__be16 header[2];
+		__be32 valid;
+
+		if (body > end || !context_load(ctx, offset, header, sizeof(header)))
+			return 0;
+		offset = body + bpf_ntohs(header[1]);
+		if (header[0] == bpf_htons(DHCP6_OPTION_IA_NA))
+			offset = body + DHCP6_IA_NA_BYTES;
+		else if (header[0] == bpf_htons(DHCP6_OPTION_IAADDR) && offset <= end &&
+			 offset >= body + DHCP6_VALID_AT + sizeof(valid) &&
+			 context_load(ctx, body + DHCP6_VALID_AT, &valid, sizeof(valid)) && valid)
+			return body;
+	}
+	return 0;
+}
+
+/* Reports the lease in a DHCPv6 Reply to the VM, if it has one. */
+static __always_inline void dhcp6_note_lease(context_t *ctx, struct packet *p)
+{
+	const __u32 offset = dhcp6_find_lease(ctx, p);
+	struct dfw_addr leased;
+
+	/* An address of the form ::ffff:A would pass for IPv4. The event names the VM's MAC. */
+	if (offset && context_load(ctx, offset, &leased, sizeof(leased)) && addr_half(&leased, 0) &&
+	    !(p->flags & PACKET_LINK_CAST) &&
+	    context_load(ctx, 0, p->headers.source_mac, sizeof(p->headers.source_mac)))
+		claim(p, &leased, DFW_CLAIM_GIVEN);
+}
+
 /* DHCPv6 fixes the client's port, but not the server's source port (RFC 8415 7.2). A server that
  * accepts unicast answers from a global address (21.12). */
-static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p,
+static __always_inline bool dhcp6_answers(context_t *ctx, struct packet *p,
 					  const struct dfw_vport_config *config)
 {
 	__u8 type = 0;
@@ -766,8 +811,11 @@ static __always_inline bool dhcp6_answers(context_t *ctx, const struct packet *p
 	if (!vm_owns(p, config, &p->key.local) &&
 	    !(vport_may_claim(config, &p->key.local) && probe_is_free(p, &p->key.local)))
 		return false;
-	return context_load(ctx, p->headers.l4_offset + sizeof(struct udp), &type, sizeof(type)) &&
-	       (type == DHCP6_ADVERTISE || type == DHCP6_REPLY || type == DHCP6_RECONFIGURE);
+	if (!context_load(ctx, p->headers.l4_offset + sizeof(struct udp), &type, sizeof(type)))
+		return false;
+	if (type == DHCP6_REPLY && vport_learns(config))
+		dhcp6_note_lease(ctx, p);
+	return type == DHCP6_ADVERTISE || type == DHCP6_REPLY || type == DHCP6_RECONFIGURE;
 }
 
 /* Is this the DHCP client of the VM, or an answer to it? Judged without a rule or flow: its

@@ -70,13 +70,12 @@ DFW_STEP int revalidate_expected(struct packet *p, const struct dfw_vport_config
 }
 
 /* Makes the packet look like the one that the rules decide the flow by, and checks its addresses.
- * Returns PASS, or the reason why the flow ends. */
+ * Returns PASS, or the reason why the flow ends. `on-change keep` preserves no lost address. */
 static __always_inline int revalidate_view(struct packet *p, const struct dfw_vport_config *config,
 					   const struct dfw_flow *flow)
 {
 	packet_view_flow(p, flow);
-	return flow->on_change == DFW_ON_CHANGE_KEEP ? VERDICT_PASS
-						     : spoof_flow_addresses(p, config);
+	return spoof_flow_addresses(p, config);
 }
 
 /* Does the confined tier of the rule with this id still apply to the vport? The id's upper bits

@@ -202,7 +202,7 @@ DFW_ASSERT_SIZE(struct dfw_limit, 24);
 struct dfw_probe_key {
 	struct dfw_addr address;
 	__u32 slot; /* the vport's slot */
-	__u32 kind; /* DFW_PROBE_OF_VM, _TO_VM, _USE or _UNHEARD */
+	__u32 kind; /* DFW_PROBE_OF_VM, _TO_VM, _USE or _LEASE */
 };
 DFW_ASSERT_SIZE(struct dfw_probe_key, 24);
 
@@ -221,9 +221,8 @@ DFW_ASSERT_SIZE(struct dfw_probe_key, 24);
 #define DFW_USE_REFUSED	  1ULL
 #define DFW_USE_CONTESTED 2ULL
 
-/* The address is learned on a device without a carrier, which gets no ARP or ND. Until the time in
- * the value, the other vports report those in its place. The key's slot is 0. */
-#define DFW_PROBE_UNHEARD 3U
+/* A DHCP server has leased the address to the VM. The value is the time. */
+#define DFW_PROBE_LEASE 4U
 
 #define DFW_MAX_PROBES 32768
 

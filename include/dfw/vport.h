@@ -196,7 +196,7 @@ DFW_ASSERT_SIZE(struct dfw_vport_spaces, 168);
 #define DFW_MAX_SIBLINGS      32
 
 /* A vport as the datapath sees it: the only value of its `config` map. Only the switches in
- * `flags`, `next_sibling` and `captures` change in place. Any other change makes a new map and
+ * `flags`, `captures` and the siblings change in place. Any other change makes a new map and
  * swaps it into the outer map, so that no packet sees half of the change. The members that packets
  * of known flows need come first, to fit in few cache lines. */
 struct dfw_vport_config {
@@ -244,7 +244,10 @@ struct dfw_vport_config {
 	/* With DFW_VPORT_STEERED: the VLAN that names it in steered packets; 0: none was free. */
 	__u32 steering_tag;
 	__u32 captures; /* a bit for each capture that selects it, see <dfw/capture.h> */
-	__u32 reserved[4];
+	/* 1 + a slot in the ring of its VM's quarantined NICs, whose addresses it must not use; 0:
+	 * there are none */
+	__u32 isolated_sibling;
+	__u32 reserved[3];
 	struct dfw_vlans vlans;
 	struct dfw_vport_spaces spaces;
 };

@@ -29,6 +29,18 @@ void adoption_include_restored(const struct vports *vports, struct vport *vport)
 		failure_forget();
 }
 
+bool adoption_finds_vm(const struct vport *vport)
+{
+	const struct vport_spec *spec = vport->spec;
+
+	if (spec->arriving || spec_is_host(spec))
+		return false;
+	if (spec->adopt_seconds && spec->adopt_seconds != ADOPT_IF_BUSY)
+		return true;
+	/* A follower adopts nothing for a guest that it has blocked since its start. */
+	return vport->late && (spec->adopt_seconds || !spec_follower(spec));
+}
+
 static void await_vm(const struct vports *vports, struct vport *vport)
 {
 	struct dfw_vport_state state;

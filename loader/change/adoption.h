@@ -12,5 +12,8 @@ void adoption_tick(const struct vports *vports);
 /* Adoption replaces only flows that have been silent since it began. If the vport adopts, this
  * begins that anew with the same end, to cover flows that were just restored from an old copy. */
 void adoption_include_restored(const struct vports *vports, struct vport *vport);
+/* Whether the VM of a new vport, which has just been attached, runs already or arrives running
+ * from a host without dfw. */
+bool adoption_finds_vm(const struct vport *vport);
 
 #endif

@@ -53,8 +53,15 @@ static void resync_flows(const struct vports *vports, struct vport *vport)
 
 void device_note_link(struct vport *vport, const struct link_event *link)
 {
-	vport->lacks_carrier = !link->running;
-	vport->master = link->master;
+	const bool was_present = vport->carrier.state == CARRIER_PRESENT;
+
+	if (link->running)
+		vport->carrier = (struct vport_carrier){.state = CARRIER_PRESENT};
+	else if (vport->carrier.state != CARRIER_LOST && (was_present || link->received))
+		vport->carrier =
+			(struct vport_carrier){.state = CARRIER_LOST,
+					       .predates_dfwd = !was_present && !vport->made_ns,
+					       .lost_ns = monotonic_ns()};
 }
 
 /* A renamed device may still be attached to another vport. Its hooks are then transferred. */

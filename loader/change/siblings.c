@@ -10,6 +10,7 @@
 
 struct sibling {
 	const char *guest;
+	bool is_quarantined;
 	struct vport *vport;
 };
 
@@ -35,43 +36,68 @@ static const char *siblings_tag(const struct vport *vport)
 }
 
 /* Returns NULL, or a text that is equal for siblings: the NICs of a VM in one address space, or the
- * vports that a tag links. The tag of one such NIC counts for those that have none. Quarantined
- * NICs are apart from the others, which would otherwise go on with their addresses. */
+ * vports that a tag links. The tag of one such NIC counts for those that have none. */
 static const char *guest_of_vport(struct arena *arena, const struct sibling_tags *tags,
 				  const struct vport *vport)
 {
 	const char *vm = vm_and_space(arena, vport), *tag;
-	const char *side = spec_is_quarantined(vport->spec) ? "quarantined" : "free";
 
 	if (!vm)
 		return NULL;
 	tag = string_or(siblings_tag(vport), dict_get(tags, vm));
 	if (tag)
-		return arena_printf(arena, "%s tag %s", side, tag);
-	return arena_printf(arena, "%s %s", side, vm);
+		return arena_printf(arena, "tag %s", tag);
+	return vm;
 }
 
-static int by_guest(const void *left, const void *right)
+/* A guest's quarantined NICs come last. They form a ring of their own, since the others would
+ * otherwise go on with their addresses. */
+static int by_ring(const void *left, const void *right)
 {
 	const struct sibling *a = left, *b = right;
+	const int order = strcmp(a->guest, b->guest);
 
-	return strcmp(a->guest, b->guest);
+	if (order)
+		return order;
+	return COMPARE(a->is_quarantined, b->is_quarantined);
 }
 
-/* Returns whether the vport's ring may have lost a vport that has a device. */
-static bool link_to(struct vports *vports, struct vport *vport, const struct vport *next)
+/* `isolated` is a quarantined NIC of the guest, or NULL. Returns whether the vport may have lost
+ * the use of another NIC's addresses. */
+static bool link_to(struct vports *vports, struct vport *vport, const struct vport *next,
+		    const struct vport *isolated)
 {
-	const uint32_t link = next == vport ? 0 : next->slot + 1;
 	const uint32_t former = vport->config.next_sibling;
 	struct dfw_vport_config config;
+	const uint32_t link = next == vport ? 0 : next->slot + 1;
+	const uint32_t isolated_link = isolated ? isolated->slot + 1 : 0;
 
-	if (former == link)
+	if (former == link && vport->config.isolated_sibling == isolated_link)
 		return false;
 	config = vport->config;
 	config.next_sibling = link;
+	config.isolated_sibling = isolated_link;
 	if (switches_write(vports->object, vport, &config) < 0)
 		vports->linked_changes = 0;
-	return former && vports->slots[former - 1] && vports->slots[former - 1]->ifindex;
+	return isolated ||
+	       (former && vports->slots[former - 1] && vports->slots[former - 1]->ifindex);
+}
+
+/* Links the ring from `first` to before `end`. `after` is the vport at `end`, or NULL. */
+static bool link_ring(struct vports *vports, const struct sibling *first, const struct sibling *end,
+		      const struct sibling *after)
+{
+	const struct vport *isolated = NULL;
+	bool has_parted = false;
+
+	if (after && streq(after->guest, first->guest))
+		isolated = after->vport;
+	for (const struct sibling *one = first; one < end; one++) {
+		const struct sibling *next = one + 1 < end ? one + 1 : first;
+
+		has_parted |= link_to(vports, one->vport, next->vport, isolated);
+	}
+	return has_parted;
 }
 
 void siblings_link(struct realised *realised)
@@ -98,18 +124,19 @@ void siblings_link(struct realised *realised)
 		const char *guest = guest_of_vport(&arena, &tags, vport);
 
 		if (guest)
-			*list_push(&arena, &all) = (struct sibling){guest, vport};
+			*list_push(&arena, &all) =
+				(struct sibling){guest, spec_is_quarantined(vport->spec), vport};
 		else
-			has_parted |= link_to(vports, vport, vport);
+			has_parted |= link_to(vports, vport, vport, NULL);
 	}
-	list_sort(&all, by_guest);
-	for (size_t i = 0, first = 0; i < all.nr; i++) {
-		const bool is_last = i + 1 == all.nr || by_guest(&all.items[i], &all.items[i + 1]);
+	list_sort(&all, by_ring);
+	for (size_t end = 1, first = 0; end <= all.nr; end++) {
+		const struct sibling *after = end < all.nr ? &all.items[end] : NULL;
 
-		has_parted |= link_to(vports, all.items[i].vport,
-				      all.items[is_last ? first : i + 1].vport);
-		if (is_last)
-			first = i + 1;
+		if (after && by_ring(&all.items[first], after) == 0)
+			continue;
+		has_parted |= link_ring(vports, &all.items[first], all.items + end, after);
+		first = end;
 	}
 	/* A flow from a former sibling's address may have passed under the active revision. */
 	r = has_parted ? revision_bump(realised) : 0;

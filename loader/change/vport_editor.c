@@ -20,6 +20,7 @@
 #include "common/base/log.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
+#include "loader/change/adoption.h"
 #include "loader/change/vport_editor.h"
 #include "common/base/addr.h"
 
@@ -202,8 +203,10 @@ static int make_vports(struct vport_editor *editor, struct new_vport *new, size_
 	/* Use one batch, since each update of a map of maps waits for an RCU grace period. */
 	if (r == 0)
 		r = vports_install(editor->object, vports, nr);
-	for (size_t i = 0; i < nr && r == 0; i++)
+	for (size_t i = 0; i < nr && r == 0; i++) {
 		r = device_enforce(editor->enforcer, vports[i]);
+		vports[i]->awaits_survey = adoption_finds_vm(vports[i]);
+	}
 	if (r < 0)
 		unmake_vports(editor->vports, new, nr);
 	return r;

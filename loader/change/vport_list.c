@@ -50,6 +50,7 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	spec->released = from->released;
 	spec->leaving = from->leaving;
 	spec->vm_stopped = from->vm_stopped;
+	spec->no_carrier = from->no_carrier;
 	spec->attached = from->attached;
 	/* Keep the name of a tap that was found by its MAC. The tap may be gone for now, so that a
 	 * new search would not find it. */
@@ -60,6 +61,7 @@ static int inherit(struct vport_spec *spec, const struct vport_spec *from)
 	memcpy(spec->learned, from->learned, sizeof(spec->learned));
 	spec->nr_learned = spec_enters_space(spec, from) ? 0 : from->nr_learned;
 	spec->pending = from->pending;
+	spec->vouched = from->vouched;
 	spec->predates_learning = from->predates_learning;
 	spec_derive_addresses(spec);
 	spec->host = from->host;

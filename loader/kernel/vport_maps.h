@@ -30,6 +30,7 @@ struct kept_address {
 	uint8_t mac[6];	       /* the MAC from which the VM has it, if known */
 
 	uint64_t wanted_ns;	 /* when another station last claimed it, or probed for it */
+	uint64_t contested_ns;	 /* when that was last a router with the virtual MAC `mac` */
 	uint64_t remote_ns;	 /* since when another host's vport has it, too */
 	uint64_t rival_since_ns; /* the first and the latest evidence that `rival` holds it, too */
 	uint64_t rival_ns;
@@ -40,6 +41,17 @@ struct kept_address {
 	/* how often all VLANs were searched; the limit once `vlan` is known */
 	uint8_t searches;
 	const char *ending; /* why the address must end, or NULL */
+};
+
+/* The carrier of a vport's device, see loader/learn/carrier.h. */
+struct vport_carrier {
+	/* CARRIER_AWAITED: the device is not known yet, or has never had one. */
+	enum { CARRIER_AWAITED, CARRIER_PRESENT, CARRIER_LOST } state;
+	/* These describe a loss. */
+	bool predates_dfwd;
+	uint64_t lost_ns;
+	uint64_t listened_ns; /* when the siblings were last looked at */
+	uint64_t lent_ns;     /* when the VM has last used one of the addresses on a sibling */
 };
 
 #define LOOKUP_RESOLVERS 4
@@ -122,13 +134,11 @@ struct vport {
 	uint64_t refused_ns;
 	uint32_t refusals_suppressed; /* refusals since then */
 	struct kept_address kept[DFW_VPORT_ADDRESSES];
-	bool is_unsettled;	/* one of them is pending, or is being asked for */
-	bool lacks_carrier;	/* so its device gets no evidence about them */
-	uint32_t master;	/* the ifindex of its device's bridge or switch, or 0 */
-	uint64_t unheard_ns;	/* when the other vports were last told to listen in its place */
-	uint64_t no_carrier_ns; /* when they were first told so, or 0 */
-	uint64_t crowded_ns;	/* when it last had no room for a further address */
-	uint64_t seeks_ns;	/* when dfwd last looked at the destination of one of its drops */
+	bool is_unsettled;  /* one of them is pending, or is being asked for */
+	bool awaits_survey; /* its VM ran before it, see loader/learn/vouchers.h */
+	struct vport_carrier carrier;
+	uint64_t crowded_ns; /* when it last had no room for a further address */
+	uint64_t seeks_ns;   /* when dfwd last looked at the destination of one of its drops */
 	/* dfwd looks once in the host's neighbour tables for the addresses of a VM that was already
 	 * running. `discoveries`: that search is in progress. `discovered`: it has been started,
 	 * and is not repeated. */

@@ -7,6 +7,7 @@
 #include "loader/learn/owners.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/refusals.h"
+#include "loader/learn/standby.h"
 
 #define ANSWER_NS   (SECOND_NS / 4) /* time for an address's owner to answer */
 #define CLAIMS_EACH 64		    /* pending claims per vport, so that no VM crowds out others */
@@ -61,6 +62,7 @@ static void ask_learners(struct learn *learn, const struct vport *vport, struct 
 		if (learner == vport || !vm_has_learned(learner->spec, &claim->address) ||
 		    !specs_meet(learner->spec, vport->spec))
 			continue;
+		holdings_contest(learner, &claim->address, claim->mac);
 		state = holdings_challenge(learner, &claim->address, claim->vlan, claim->begun_ns);
 		claim->learner = MAX(claim->learner, state);
 	}
@@ -134,8 +136,10 @@ static bool asks_again(struct learn *learn, const struct vport *vport, struct cl
 
 /* ---- Evidence -------------------------------------------------------------------------------- */
 
-static void note_station(struct claim *claim, const uint8_t mac[6])
+static void note_station(const struct vport *vport, struct claim *claim, const uint8_t mac[6])
 {
+	claim->is_of_backup |=
+		standby_is_virtual_mac(vport, mac) && !standby_is_virtual_mac(vport, claim->mac);
 	for (size_t i = 0; i < claim->nr_stations; i++)
 		if (memcmp(claim->stations[i], mac, sizeof(claim->stations[i])) == 0)
 			return;
@@ -156,11 +160,20 @@ static void begin_claim(struct learn *learn, const struct vport *vport, struct c
 	claim->begun_ns = now;
 	claim->due_ns = claim->what == DFW_CLAIM_FREE ? now : now + ANSWER_NS;
 	/* Reuse a recent answer: some hosts answer only probes, and those are rate-limited. */
-	if (is_within(asked->answered_ns, PROBING_NS))
-		note_station(claim, asked->station);
+	if (is_within(asked->answered_ns, PROBING_NS) &&
+	    !standby_ignores_answer(learn, claim, asked->station))
+		note_station(vport, claim, asked->station);
 	ask_learners(learn, vport, claim);
 	if (claim->what != DFW_CLAIM_FREE && claim->what != DFW_CLAIM_ASKED)
 		ask_others(learn, vport, claim);
+}
+
+/* Whether the VM has claimed the address as a backup router, and now does so as the master. */
+static bool has_become_master(const struct vport *vport, const struct claim *claim,
+			      const struct dfw_event *event)
+{
+	return standby_is_virtual_mac(vport, event->mac) &&
+	       !standby_is_virtual_mac(vport, claim->mac);
 }
 
 void claims_note(struct learn *learn, const struct vport *vport, const struct dfw_event *event)
@@ -169,17 +182,19 @@ void claims_note(struct learn *learn, const struct vport *vport, const struct df
 	const uint8_t what = is_answer ? DFW_CLAIM_USED : event->reason;
 	struct claim *claim = find_claim(learn, event->slot, &event->key.local);
 
-	if (refusals_uphold(learn, vport, event))
+	if (standby_ignores_claim(learn, vport, event) || refusals_uphold(learn, vport, event))
 		return;
-	if (claim && claim->what != DFW_CLAIM_SENT) {
+	if (claim && claim->what != DFW_CLAIM_SENT && !has_become_master(vport, claim, event)) {
 		/* The VM had only probed for the address, and now uses it. */
 		if (claim->what == DFW_CLAIM_ASKED)
 			claim->what = what;
 		/* A lease is the stronger claim. */
 		if (claim->what == DFW_CLAIM_USED && what == DFW_CLAIM_GIVEN)
 			claim->what = what;
-		if (event->reason == DFW_CLAIM_USED)
+		if (event->reason == DFW_CLAIM_USED) {
 			claim->is_retry = false;
+			claim->is_announced = true;
+		}
 		claim->is_used |= what == DFW_CLAIM_USED;
 		return;
 	}
@@ -194,6 +209,7 @@ void claims_note(struct learn *learn, const struct vport *vport, const struct df
 		.address = event->key.local,
 		.what = what,
 		.is_used = what == DFW_CLAIM_USED,
+		.is_announced = !is_answer,
 		.is_retry = is_answer && refusals_have(learn, event->slot, &event->key.local),
 	};
 	memcpy(claim->mac, event->mac, sizeof(claim->mac));
@@ -208,11 +224,14 @@ void claims_note_hint(struct learn *learn, const struct vport *vport, const stru
 	const struct claim *claim = find_claim(learn, event->slot, address);
 	const bool is_claimed =
 		claim && claim->what != DFW_CLAIM_SENT && claim->what != DFW_CLAIM_ASKED;
+	const uint8_t *mac;
 
 	if (is_claimed || refusals_have(learn, event->slot, address))
 		return;
-	question_ask_vm(learn, vport, address, event->key.vlan,
-			event->direction == DFW_OUT ? event->mac : NULL);
+	mac = standby_shared_mac(learn, vport, address, event->key.vlan);
+	if (!mac && event->direction == DFW_OUT)
+		mac = event->mac;
+	question_ask_vm(learn, vport, address, event->key.vlan, mac);
 }
 
 void claims_note_answer(struct learn *learn, const struct vport *vport,
@@ -223,16 +242,17 @@ void claims_note_answer(struct learn *learn, const struct vport *vport,
 		question_recent(learn, address_on(vport, event->key.vlan, &event->key.local));
 
 	if (event->reason == DFW_CLAIM_ANSWERED &&
-	    question_is_sibling_mac(learn, vport, event->mac)) {
+	    (question_is_sibling_mac(learn, vport, event->mac) ||
+	     (claim && standby_ignores_answer(learn, claim, event->mac)))) {
 		if (claim)
-			claim->sibling_answered = true;
+			claim->has_void_answer = true;
 		return;
 	}
 	if (claim && event->reason == DFW_CLAIM_TAKEN) {
 		claim->taken = true;
 		memcpy(claim->stations[0], event->mac, sizeof(event->mac));
 	} else if (claim) {
-		note_station(claim, event->mac);
+		note_station(vport, claim, event->mac);
 	}
 	asked->answered_ns = monotonic_ns();
 	memcpy(asked->station, event->mac, sizeof(asked->station));
@@ -249,6 +269,7 @@ void claims_renew(struct learn *learn, const struct vport *vport, const struct d
 				.address = *address,
 				.what = DFW_CLAIM_USED,
 				.is_retry = true,
+				.is_announced = true,
 				.taken = true,
 				.begun_ns = monotonic_ns()};
 	if (vport->spec->nr_macs)
@@ -267,8 +288,7 @@ static bool is_answered_for(const struct learn *learn, const struct claim *claim
 	if (claim->checking)
 		return state != DFW_PROBE_CHECKING;
 	/* An answer of any other station would have been checked. */
-	return state == DFW_PROBE_TAKEN ||
-	       (state == DFW_PROBE_ANSWERED && !claim->sibling_answered);
+	return state == DFW_PROBE_TAKEN || (state == DFW_PROBE_ANSWERED && !claim->has_void_answer);
 }
 
 /* If nobody has answered the VM's own probe, and the address is given to nobody, the VM may use it
@@ -277,9 +297,27 @@ static void set_free(struct learn *learn, const struct claim *claim)
 {
 	struct claim_decision given = {};
 
-	if (claim->learner <= HOLDING_SILENT && read_probe(learn, claim) == DFW_PROBE_OPEN &&
-	    !owners_find_given(learn, claim, &given))
-		set_probe(learn, claim, DFW_PROBE_FREE);
+	if (claim->learner > HOLDING_SILENT || read_probe(learn, claim) != DFW_PROBE_OPEN ||
+	    owners_find_given(learn, claim, &given))
+		return;
+	set_probe(learn, claim, DFW_PROBE_FREE);
+	*list_push(NULL, &learn->free_addresses) =
+		(struct free_address){claim->slot, claim->address, monotonic_ns()};
+}
+
+void claims_expire_free(struct learn *learn)
+{
+	size_t nr_kept = 0;
+
+	list_for_each (one, &learn->free_addresses) {
+		if (is_within(one->since_ns, PROBING_NS))
+			learn->free_addresses.items[nr_kept++] = *one;
+		else if (question_state(learn, one->slot, &one->address, DFW_PROBE_OF_VM) ==
+			 DFW_PROBE_FREE)
+			question_set(learn, one->slot, &one->address, DFW_PROBE_OF_VM,
+				     DFW_PROBE_OPEN);
+	}
+	learn->free_addresses.nr = nr_kept;
 }
 
 /* Whether the evidence about the claim is incomplete. */

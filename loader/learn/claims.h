@@ -19,6 +19,8 @@ void claims_note_answer(struct learn *learn, const struct vport *vport,
 			const struct dfw_event *event);
 /* Renews a claim that a previous dfwd has found contested. The holder's defence still counts. */
 void claims_renew(struct learn *learn, const struct vport *vport, const struct dfw_addr *address);
+/* Ends the old results of VMs' own probes: an operator may give or name such an address later. */
+void claims_expire_free(struct learn *learn);
 /* Moves the claims whose evidence is complete to `due`, and returns their number. */
 size_t claims_take_due(struct learn *learn, struct claim due[LEARN_CLAIMS]);
 

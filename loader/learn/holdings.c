@@ -3,8 +3,10 @@
 #include "common/base/addr.h"
 #include "common/base/log.h"
 #include "libdfw/model/vports/claims.h"
+#include "loader/learn/carrier.h"
 #include "loader/learn/holdings.h"
 #include "loader/learn/questions.h"
+#include "loader/learn/standby.h"
 #include "loader/state/events.h"
 
 #define DOUBT_NS (2 * QUESTION_NS) /* the least time between two rounds */
@@ -45,6 +47,12 @@ static struct kept_address *find_kept(struct vport *vport, const struct dfw_addr
 static bool is_leased(const struct kept_address *kept)
 {
 	return is_within(kept->leased_ns, PROBING_NS);
+}
+
+/* Whether only answers from the virtual MAC kept->mac count. */
+static bool is_contested_by_router(const struct kept_address *kept)
+{
+	return is_within(kept->contested_ns, FRESH_NS);
 }
 
 /* A restart or a move loses the VLAN of a trunk's address. */
@@ -129,6 +137,9 @@ bool holdings_confirm(struct learn *learn, struct vport *vport, const struct dfw
 	if (spec_has(vport->spec, address)) {
 		struct kept_address *kept = find_kept(vport, address);
 
+		if (is_contested_by_router(kept) &&
+		    memcmp(kept->mac, event->mac, sizeof(kept->mac)) != 0)
+			return true;
 		confirm(kept);
 		memcpy(kept->mac, event->mac, sizeof(kept->mac));
 		kept->vlan = event->key.vlan;
@@ -184,6 +195,8 @@ void holdings_hear(struct learn *learn, struct vport *vport, const struct dfw_ev
 	struct kept_address *kept = find_kept(vport, &event->key.local);
 	const struct space_address heard = address_on(vport, event->key.vlan, &kept->address);
 
+	if (event->reason == DFW_CLAIM_USED || event->reason == DFW_CLAIM_ASKED)
+		holdings_contest(vport, &kept->address, event->mac);
 	if (is_own_mac(learn, vport, kept, event->mac))
 		return;
 	/* On a trunk, the same address in another network is another station's business. */
@@ -193,6 +206,8 @@ void holdings_hear(struct learn *learn, struct vport *vport, const struct dfw_ev
 	switch (event->reason) {
 	case DFW_CLAIM_USED:
 		note_rival(vport, kept, event->mac);
+		if (standby_overrules(vport, &kept->address))
+			kept->ending = "its VM is quarantined, and another machine has it";
 		break;
 	case DFW_CLAIM_ANSWERED:
 		ask_rival(vport, kept, event->mac);
@@ -205,68 +220,18 @@ void holdings_hear(struct learn *learn, struct vport *vport, const struct dfw_ev
 	}
 }
 
-void holdings_hear_for_others(struct learn *learn, const struct vport *hearer,
-			      const struct dfw_event *event)
+void holdings_contest(struct vport *vport, const struct dfw_addr *address, const uint8_t mac[6])
 {
-	for (size_t i = 0; i < learn->vports->nr; i++) {
-		struct vport *vport = learn->vports->list[i];
+	struct kept_address *kept = find_kept(vport, address);
 
-		if (vport->lacks_carrier && vm_has_learned(vport->spec, &event->key.local) &&
-		    specs_meet(vport->spec, hearer->spec))
-			holdings_hear(learn, vport, event);
-	}
-}
-
-/* Whether the vport reports the ARP and ND of other stations, if its device has a carrier. */
-static bool listens(const struct vport *vport)
-{
-	return vport->ifindex && vport->config.profile.flags & DFW_PROFILE_LEARN &&
-	       !(vport->config.flags & DFW_VPORT_HELD) && !spec_is_host(vport->spec);
-}
-
-static bool has_listener(const struct learn *learn, const struct vport *vport)
-{
-	for (size_t i = 0; i < learn->vports->nr; i++) {
-		const struct vport *other = learn->vports->list[i];
-
-		if (!other->lacks_carrier && other->master == vport->master && listens(other) &&
-		    specs_meet(other->spec, vport->spec))
-			return true;
-	}
-	return false;
-}
-
-static bool has_lacked_carrier(const struct vport *vport, uint64_t least_ns)
-{
-	return vport->no_carrier_ns && !is_within(vport->no_carrier_ns, least_ns);
-}
-
-bool holdings_are_unwatched(const struct learn *learn, const struct vport *vport, uint64_t least_ns)
-{
-	return has_lacked_carrier(vport, least_ns) && !has_listener(learn, vport);
-}
-
-/* Lets the other vports listen in the place of one without a carrier, for the next seconds. They
- * may be on another VLAN, and miss a stranger. So its addresses last only as long as a reboot. */
-static void listen_elsewhere(struct learn *learn, struct vport *vport)
-{
-	const struct vport_spec *spec = vport->spec;
-
-	if (!vport->lacks_carrier || !spec->nr_learned || !listens(vport)) {
-		vport->no_carrier_ns = 0;
+	if (!standby_needs_virtual_mac(vport, address, mac))
 		return;
-	}
-	if (is_within(vport->unheard_ns, SECOND_NS))
-		return;
-	vport->unheard_ns = monotonic_ns();
-	if (!vport->no_carrier_ns)
-		vport->no_carrier_ns = vport->unheard_ns;
-	for (size_t i = 0; i < spec->nr_learned; i++) {
-		question_set(learn, 0, &spec->learned[i], DFW_PROBE_UNHEARD,
-			     vport->unheard_ns + FRESH_NS);
-		if (has_lacked_carrier(vport, BOOT_NS))
-			holdings_hint(vport, &spec->learned[i]);
-	}
+	/* A round that is under way has asked at the wrong MAC. */
+	if (!is_contested_by_router(kept))
+		kept->questions = 0;
+	kept->contested_ns = monotonic_ns();
+	memcpy(kept->mac, mac, sizeof(kept->mac));
+	doubt(vport, kept, DOUBT_NS);
 }
 
 enum holding_state holdings_challenge(struct vport *vport, const struct dfw_addr *address,
@@ -275,6 +240,8 @@ enum holding_state holdings_challenge(struct vport *vport, const struct dfw_addr
 	struct kept_address *kept = find_kept(vport, address);
 
 	kept->wanted_ns = monotonic_ns();
+	if (standby_overrules(vport, address))
+		return HOLDING_SILENT;
 	if (is_leased(kept) && vport->ifindex)
 		return HOLDING_LEASED;
 	if (kept->asked_ns && kept->kept_ns > since_ns)
@@ -309,30 +276,49 @@ const uint8_t *holdings_rival(const struct vport *vport, const struct dfw_addr *
 
 /* ---- Silence --------------------------------------------------------------------------------- */
 
-/* Whether a booting VM gets both addresses at about the same time. */
-static bool are_alike(const struct dfw_addr *a, const struct dfw_addr *b)
-{
-	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
-}
-
 /* Whether the VM's answers for `other` show that it runs without the silent address. After a reboot
  * they do so only when the VM has had time to get all its addresses. */
 static bool shows_given_up(const struct kept_address *other, const struct kept_address *silent)
 {
-	if (!are_alike(&other->address, &silent->address) || other->silent_ns || !other->asked_ns ||
-	    other->kept_ns < silent->silent_ns + GIVEN_UP_NS)
+	if (!addresses_are_alike(&other->address, &silent->address) || other->silent_ns ||
+	    !other->asked_ns || other->kept_ns < silent->silent_ns + GIVEN_UP_NS)
 		return false;
 	return other->back_ns < silent->kept_ns || !is_within(other->back_ns, BOOT_NS);
 }
 
-static bool is_given_up(struct vport *vport, const struct kept_address *kept)
+/* Whether the VM has no device or no carrier. */
+static bool is_absent(const struct vport *vport)
 {
-	if (!vport->ifindex)
-		return !is_within(kept->silent_ns, BOOT_NS);
+	return !vport->ifindex || vport->spec->no_carrier;
+}
+
+static bool runs_without(struct vport *vport, const struct kept_address *kept)
+{
 	for (size_t i = 0; i < vport->spec->nr_addresses; i++)
 		if (shows_given_up(find_kept(vport, &vport->spec->addresses[i]), kept))
 			return true;
 	return false;
+}
+
+static bool is_given_up(struct vport *vport, const struct kept_address *kept)
+{
+	if (is_absent(vport))
+		return !is_within(kept->silent_ns, BOOT_NS);
+	return runs_without(vport, kept);
+}
+
+static bool has_long_lacked_carrier(const struct vport *vport)
+{
+	return vport->ifindex && vport->spec->no_carrier && vport->carrier.lost_ns &&
+	       !is_within(vport->carrier.lost_ns, BOOT_NS);
+}
+
+/* Whether the address must outlast its VM's absence, since its use would not bring it back. */
+static bool is_irreplaceable(struct learn *learn, struct vport *vport,
+			     const struct kept_address *kept)
+{
+	return !kept->remote_ns && !runs_without(vport, kept) &&
+	       privileges_find(learn->privileges, vport, &kept->address);
 }
 
 static uint64_t lifetime_ns(const struct vport *vport, const struct kept_address *kept)
@@ -343,7 +329,8 @@ static uint64_t lifetime_ns(const struct vport *vport, const struct kept_address
 }
 
 /* Returns why a silent address ends, or NULL if it stays. */
-static const char *find_ending(struct vport *vport, const struct kept_address *kept)
+static const char *find_ending(struct learn *learn, struct vport *vport,
+			       const struct kept_address *kept)
 {
 	const uint64_t lifetime = lifetime_ns(vport, kept);
 
@@ -351,12 +338,16 @@ static const char *find_ending(struct vport *vport, const struct kept_address *k
 		return "its VM does not answer for it, and another machine does";
 	if (kept->remote_ns > kept->kept_ns)
 		return "its VM does not answer for it, and a vport of another host has it";
+	if (is_contested_by_router(kept) && !is_absent(vport))
+		return "its VM is not the master of the virtual router any more";
+	if (is_irreplaceable(learn, vport, kept))
+		return NULL;
 	if (is_within(kept->wanted_ns, FRESH_NS) && is_given_up(vport, kept))
 		return "its VM has given it up, and another machine wants it";
 	if (vport->crowded_ns + FRESH_NS > kept->silent_ns &&
 	    is_within(vport->crowded_ns, 2 * FRESH_NS) && !is_within(kept->silent_ns, GIVEN_UP_NS))
 		return "its VM does not answer for it, and needs its room";
-	if (has_lacked_carrier(vport, BOOT_NS))
+	if (has_long_lacked_carrier(vport))
 		return "its device has had no carrier for a minute";
 	if (lifetime && !is_within(kept->kept_ns, lifetime))
 		return "its VM does not answer for it";
@@ -369,7 +360,7 @@ static void doubt_alike(struct vport *vport, const struct kept_address *silent)
 	for (size_t i = 0; i < vport->spec->nr_addresses; i++) {
 		struct kept_address *other = find_kept(vport, &vport->spec->addresses[i]);
 
-		if (!are_alike(&other->address, &silent->address))
+		if (!addresses_are_alike(&other->address, &silent->address))
 			continue;
 		if (!is_located(vport, other))
 			other->vlan = silent->vlan;
@@ -377,7 +368,7 @@ static void doubt_alike(struct vport *vport, const struct kept_address *silent)
 	}
 }
 
-static void conclude_silence(struct vport *vport, struct kept_address *kept)
+static void conclude_silence(struct learn *learn, struct vport *vport, struct kept_address *kept)
 {
 	const struct address_probe probe =
 		question_probe(vport, &kept->address, kept->vlan, mac_of(vport, kept));
@@ -389,7 +380,7 @@ static void conclude_silence(struct vport *vport, struct kept_address *kept)
 		kept->silent_ns = kept->concluded_ns;
 	if (!spec_has_learned(vport->spec, &kept->address))
 		return;
-	kept->ending = find_ending(vport, kept);
+	kept->ending = find_ending(learn, vport, kept);
 	if (kept->ending)
 		return;
 	if (is_within(kept->wanted_ns, FRESH_NS))
@@ -407,12 +398,16 @@ static void ask(struct learn *learn, const struct vport *vport, struct kept_addr
 {
 	kept->asked_ns = monotonic_ns();
 	kept->questions++;
+	if (is_contested_by_router(kept)) {
+		question_ask_router(learn, vport, &kept->address, kept->vlan, kept->mac);
+		return;
+	}
 	if (kept->questions == 1) {
 		question_ask_plainly(learn, vport, &kept->address, kept->vlan);
 		return;
 	}
 	question_ask_vm(learn, vport, &kept->address, kept->vlan, mac_of(vport, kept));
-	if (!spec_has_learned(vport->spec, &kept->address))
+	if (!spec_has_learned(vport->spec, &kept->address) || !carrier_lets_siblings_answer(vport))
 		return;
 	EACH_SIBLING (learn->vports, vport, sibling)
 		if (shares_addresses(vport, sibling))
@@ -423,6 +418,9 @@ static void ask(struct learn *learn, const struct vport *vport, struct kept_addr
 static uint64_t read_answer(const struct learn *learn, const struct vport *vport,
 			    const struct kept_address *kept)
 {
+	/* The map does not say from which MAC an answer has come. */
+	if (is_contested_by_router(kept))
+		return DFW_PROBE_OPEN;
 	if (kept->questions > 1)
 		EACH_SIBLING (learn->vports, vport, sibling)
 			if (shares_addresses(vport, sibling) &&
@@ -449,7 +447,7 @@ static void continue_round(struct learn *learn, struct vport *vport, struct kept
 	if (kept->questions < QUESTIONS)
 		ask(learn, vport, kept);
 	else
-		conclude_silence(vport, kept);
+		conclude_silence(learn, vport, kept);
 }
 
 static void search_vlan(struct learn *learn, const struct vport *vport,
@@ -489,6 +487,8 @@ static void watch(struct learn *learn, struct vport *vport, struct kept_address 
 		ask_rival(vport, kept, kept->rival);
 		doubt(vport, kept, DOUBT_NS);
 	}
+	if (has_long_lacked_carrier(vport) && !is_within(kept->asked_ns, BOOT_NS))
+		doubt(vport, kept, 0);
 	if (lifetime && !is_within(kept->kept_ns, lifetime / 4) &&
 	    !is_within(kept->asked_ns, lifetime / 16))
 		doubt(vport, kept, 0);
@@ -531,6 +531,8 @@ static void compare_with_remote(const struct realised *realised, struct vport *v
 
 	for (size_t i = 0; i < vport_nr_spaces(&own); i++)
 		is_claimed |= find_remote_claims(realised, vport, vport_space(&own, i), kept);
+	if (is_claimed && standby_overrules(vport, &kept->address))
+		kept->ending = "its VM is quarantined, and a vport of another host has it";
 	vport->is_unsettled |= kept->ending != NULL;
 	if (!is_claimed) {
 		kept->remote_ns = 0;
@@ -588,7 +590,6 @@ bool holdings_review(struct learn *learn, bool all)
 	for (size_t i = 0; i < learn->vports->nr; i++) {
 		struct vport *vport = learn->vports->list[i];
 
-		listen_elsewhere(learn, vport);
 		if ((!compares && !vport->is_unsettled) || spec_is_host(vport->spec))
 			continue;
 		for (size_t k = 0; compares && k < vport->spec->nr_learned; k++) {

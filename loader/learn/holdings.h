@@ -16,11 +16,11 @@ void holdings_begin(struct learn *learn, struct vport *vport, const struct claim
 bool holdings_confirm(struct learn *learn, struct vport *vport, const struct dfw_event *event);
 /* Takes another station's evidence about an address that the vport has learned. */
 void holdings_hear(struct learn *learn, struct vport *vport, const struct dfw_event *event);
-/* Likewise for the vports that have no carrier, and in whose place `hearer` has got it. */
-void holdings_hear_for_others(struct learn *learn, const struct vport *hearer,
-			      const struct dfw_event *event);
 /* Somebody has called a learned address, and may have found another station. */
 void holdings_hint(struct vport *vport, const struct dfw_addr *address);
+/* Another station claims a learned address from this MAC. If that is the VM's virtual MAC, only its
+ * answers from there count for a while. */
+void holdings_contest(struct vport *vport, const struct dfw_addr *address, const uint8_t mac[6]);
 /* Another VM claims a learned address on this VLAN. Returns its state by the evidence since
  * `since_ns`. While that is HOLDING_ASKED, call again later. */
 enum holding_state holdings_challenge(struct vport *vport, const struct dfw_addr *address,
@@ -31,10 +31,6 @@ void holdings_make_room(struct vport *vport);
  * `least_ns`, or NULL. */
 const uint8_t *holdings_rival(const struct vport *vport, const struct dfw_addr *address,
 			      uint64_t least_ns);
-/* Whether the vport's device has had no carrier for at least `least_ns`, and no other vport would
- * notice another holder of its learned addresses. */
-bool holdings_are_unwatched(const struct learn *learn, const struct vport *vport,
-			    uint64_t least_ns);
 
 /* Asks the due questions. `all` must be set once a second. Returns whether a vport must change. */
 bool holdings_review(struct learn *learn, bool all);

@@ -8,15 +8,23 @@
 #include "common/base/log.h"
 #include "libdfw/model/vports/machines.h"
 #include "libdfw/pins/view_pins.h"
+#include "loader/learn/carrier.h"
 #include "loader/learn/claims.h"
 #include "loader/learn/holdings.h"
 #include "loader/learn/owners.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/refusals.h"
 #include "loader/learn/seek.h"
+#include "loader/learn/standby.h"
+#include "loader/learn/vouchers.h"
 #include "loader/realise/save.h"
 
 #define WAIT_NS (10 * SECOND_NS) /* pause after a failure, since each try compiles the policy */
+
+void learn_open(struct learn *learn)
+{
+	learn->privileges = privileges_new(learn->realised);
+}
 
 void learn_ask(struct learn *learn, const struct vport *vport, const struct dfw_addr *address)
 {
@@ -29,12 +37,16 @@ void learn_ask(struct learn *learn, const struct vport *vport, const struct dfw_
 /* Takes evidence that the VM itself has given. */
 static void note_own(struct learn *learn, struct vport *vport, const struct dfw_event *event)
 {
+	if (event->reason == DFW_CLAIM_KEPT || event->reason == DFW_CLAIM_USED)
+		vouchers_note_held(learn, event);
 	switch (event->reason) {
 	case DFW_CLAIM_SENT:
 		claims_note_hint(learn, vport, event);
 		break;
 	case DFW_CLAIM_ANSWERED:
-		question_ask_for_proof(learn, vport, event);
+		question_ask_for_proof(
+			learn, vport, event,
+			standby_shared_mac(learn, vport, &event->key.local, event->key.vlan));
 		break;
 	case DFW_CLAIM_KEPT:
 		if (holdings_confirm(learn, vport, event))
@@ -50,7 +62,11 @@ static void note_own(struct learn *learn, struct vport *vport, const struct dfw_
 /* Takes evidence that another station has given. */
 static void note_foreign(struct learn *learn, struct vport *vport, const struct dfw_event *event)
 {
-	if (event->reason == DFW_CLAIM_GIVEN || event->reason == DFW_CLAIM_FREE)
+	const bool is_lease = event->reason == DFW_CLAIM_GIVEN;
+
+	if (is_lease && spec_has_learned(vport->spec, &event->key.local))
+		vouchers_note_renewal(learn, vport, &event->key.local);
+	else if (is_lease || event->reason == DFW_CLAIM_FREE)
 		claims_note(learn, vport, event);
 	else if (spec_has_learned(vport->spec, &event->key.local))
 		holdings_hear(learn, vport, event);
@@ -58,8 +74,6 @@ static void note_foreign(struct learn *learn, struct vport *vport, const struct 
 		claims_note_hint(learn, vport, event);
 	else if (event->reason == DFW_CLAIM_ANSWERED || event->reason == DFW_CLAIM_TAKEN)
 		claims_note_answer(learn, vport, event);
-	else
-		holdings_hear_for_others(learn, vport, event);
 }
 
 static void note_drop(struct learn *learn, struct vport *vport, const struct dfw_event *event)
@@ -97,6 +111,7 @@ void learn_forget(struct learn *learn, uint32_t slot)
 
 	question_forget_all(learn, slot);
 	refusals_forget(learn, slot);
+	vouchers_forget(learn, slot);
 	for (size_t i = 0; i < learn->nr; i++)
 		if (learn->claims[i].slot != slot)
 			learn->claims[nr_kept++] = learn->claims[i];
@@ -105,10 +120,14 @@ void learn_forget(struct learn *learn, uint32_t slot)
 
 void learn_close(struct learn *learn)
 {
+	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++)
+		vouchers_forget(learn, slot);
+	privileges_free(TAKE_PTR(learn->privileges));
 	dict_clear(&learn->recent);
 	free(TAKE_PTR(learn->refusals.items));
 	free(TAKE_PTR(learn->seek.unsent.items));
-	learn->refusals.nr = learn->seek.unsent.nr = 0;
+	free(TAKE_PTR(learn->free_addresses.items));
+	learn->free_addresses.nr = learn->refusals.nr = learn->seek.unsent.nr = 0;
 }
 
 /* The map `probes` outlasts dfwd. A refused VM may stay quiet until the holder reboots. */
@@ -119,6 +138,9 @@ static int renew_refusal(const void *key, const void *value, void *data)
 	struct learn *learn = data;
 	const struct vport *vport = learn->vports->slots[probe->slot];
 
+	if (probe->kind == DFW_PROBE_OF_VM && *state == DFW_PROBE_FREE)
+		*list_push(NULL, &learn->free_addresses) =
+			(struct free_address){probe->slot, probe->address, monotonic_ns()};
 	if (!vport || probe->kind != DFW_PROBE_USE)
 		return 0;
 	if (*state == DFW_USE_CONTESTED)
@@ -166,6 +188,11 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 
 	if (decision->is_reserved) {
 		log_refusal(vport, event->address, "it is in the group " POLICY_RESERVED);
+		return;
+	}
+	if (decision->privilege) {
+		snprintf(why, sizeof(why), "it is %s", privilege_text(decision->privilege));
+		log_refusal(vport, event->address, why);
 		return;
 	}
 	switch (decision->outcome) {
@@ -257,6 +284,7 @@ static void settle_learned(struct learn *learn, const struct claim *claim)
 	/* Should the vport lose the address, it must not count as free any more. */
 	question_set(learn, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_OPEN);
 	question_forget(learn, claim->slot, &claim->address, DFW_PROBE_USE);
+	question_forget(learn, claim->slot, &claim->address, DFW_PROBE_LEASE);
 	/* The guard has dropped the VM's own announcement. */
 	if (claim->is_used && claim->what != DFW_CLAIM_FREE && guards_addresses(vport) &&
 	    ask_announce(&probe) < 0)
@@ -278,7 +306,9 @@ static bool settle_claim(struct learn *learn, const struct claim *claim,
 	default:
 		question_set(learn, claim->slot, &claim->address, DFW_PROBE_OF_VM, DFW_PROBE_TAKEN);
 		/* Linux answers each ARP request on all its NICs, which is no conflict. */
-		return !decision->owner_is_sibling && refusals_add(learn, claim, decision);
+		if (decision->owner_is_sibling || vouchers_only_surveyed(learn, claim))
+			return false;
+		return refusals_add(learn, claim, decision);
 	}
 }
 
@@ -303,15 +333,22 @@ static void decide_due(struct learn *learn)
 	static struct claim due[LEARN_CLAIMS];
 	static struct claim_decision decisions[LEARN_CLAIMS];
 	size_t nr = claims_take_due(learn, due);
+	bool has_passed = false;
 	int r;
 
 	if (nr == 0 || monotonic_ns() < learn->wait_ns)
 		return;
 	r = decide_all(learn, due, nr, decisions);
 	wait_after(learn, r);
-	for (size_t i = 0; i < nr && r == 0; i++)
+	for (size_t i = 0; i < nr && r == 0; i++) {
 		if (settle_claim(learn, &due[i], &decisions[i]))
 			report_claim(learn->realised->events, &due[i], &decisions[i]);
+		has_passed |= due[i].what == DFW_CLAIM_FREE && decisions[i].outcome &&
+			      !outcome_gains(decisions[i].outcome);
+	}
+	/* The address was free when the VM probed for it, so flows may have begun from it. */
+	if (has_passed)
+		wait_after(learn, revision_bump(learn->realised));
 }
 
 static void review_addresses(struct learn *learn, bool all)
@@ -336,6 +373,8 @@ bool learn_tick(struct learn *learn)
 
 	if (!learn->tick_ns)
 		renew_refusals(learn);
+	carrier_tick(learn);
+	vouchers_tick(learn, is_new_second);
 	if (now >= learn->wait_ns)
 		review_addresses(learn, is_new_second);
 	decide_due(learn);
@@ -344,5 +383,6 @@ bool learn_tick(struct learn *learn)
 		return false;
 	learn->tick_ns = now + SECOND_NS;
 	question_sweep_recent(learn);
+	claims_expire_free(learn);
 	return true;
 }

@@ -9,6 +9,7 @@
 #include <dfw/event.h>
 
 #include "common/base/dict.h"
+#include "loader/learn/privileges.h"
 #include "loader/realise/realised.h"
 
 /* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
@@ -18,6 +19,10 @@
  *	seek.c		unknown addresses that somebody calls
  *	claims.c	claimed addresses
  *	owners.c	the decision of a claim, and given addresses
+ *	privileges.c	the addresses that give rights
+ *	vouchers.c	the claims that may win those
+ *	standby.c	service addresses for which a previous master still answers
+ *	carrier.c	devices without a carrier
  *	holdings.c	learned addresses: leased, answered, asked or silent
  *	refusals.c	refused and contested addresses
  *	questions.c	the questions to VMs and to the network
@@ -44,13 +49,15 @@ struct claim {
 	/* How the VM has claimed the address: enum dfw_claim. DFW_CLAIM_SENT: it has not, and is
 	 * asked for it when the claim is due. */
 	uint8_t what;
-	bool is_retry; /* the VM has only answered that it still uses a refused address */
-	bool is_used;  /* the VM has shown that it holds the address */
+	bool is_retry;	   /* the VM has only answered that it still uses a refused address */
+	bool is_used;	   /* the VM has shown that it holds the address */
+	bool is_announced; /* it has done so without being asked */
 	enum holding_state learner; /* its state at the other vports of this host */
 	uint8_t questions;	    /* how often the network was asked */
-	bool sibling_answered;	    /* an answer has come from another NIC of the same VM */
-	bool checking;		    /* the MACs in the replies are being verified by unicast */
-	bool taken;		    /* another machine has the address, or too many have replied */
+	bool has_void_answer;	    /* from another NIC of the same VM, or from a previous master */
+	bool is_of_backup; /* the VM has claimed from its own MAC what its virtual one defends */
+	bool checking;	   /* the MACs in the replies are being verified by unicast */
+	bool taken;	   /* another machine has the address, or too many have replied */
 	uint8_t nr_stations;
 	uint8_t stations[LEARN_STATIONS][6]; /* MACs from replies; a verified owner is first */
 	uint64_t begun_ns;
@@ -64,6 +71,7 @@ struct claim_decision {
 	bool owner_has_learned;
 	bool owner_is_sibling;
 	bool is_reserved;
+	enum privilege privilege; /* for which it is refused, since nothing vouches for the claim */
 };
 
 /* An address that dfwd has recently asked for by ARP or ND, or has moved to another vport. */
@@ -77,6 +85,13 @@ struct recent_address {
 	uint32_t nr_moves;	/* moves between vports since `first_move_ns` */
 };
 
+/* An address that a VM has probed for, and may use from its first packet on. */
+struct free_address {
+	uint32_t slot;
+	struct dfw_addr address;
+	uint64_t since_ns;
+};
+
 struct learn {
 	const struct object *object;
 	struct vports *vports;
@@ -88,7 +103,10 @@ struct learn {
 	DICT_OF(struct recent_address) recent;
 	struct claim claims[LEARN_CLAIMS]; /* one per vport and address */
 	size_t nr;
+	LIST_OF(struct free_address) free_addresses;
 	LIST_OF(struct refusal) refusals;
+	struct privileges *privileges;
+	struct survey *surveys[DFW_MAX_VPORTS]; /* by slot; see vouchers.h */
 	struct {
 		uint64_t bucket_ns; /* token bucket of the questions to VMs */
 		LIST_OF(struct space_address) unsent;
@@ -121,6 +139,8 @@ static inline bool vm_has_learned(const struct vport_spec *spec, const struct df
 	return !spec_is_host(spec) && spec_has_learned(spec, address);
 }
 
+/* Begins learning. The pointers to other components must be set. */
+void learn_open(struct learn *learn);
 /* Takes a DFW_EVENT_ADDRESS, or the event of a dropped packet. */
 void learn_note(struct learn *learn, const struct dfw_event *event);
 /* Drops the claims and probes of a removed vport, which the next one in its slot would inherit. */

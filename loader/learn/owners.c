@@ -11,6 +11,7 @@
 #include "loader/learn/holdings.h"
 #include "loader/learn/owners.h"
 #include "loader/learn/questions.h"
+#include "loader/learn/vouchers.h"
 
 #define HOLD_NS (SECOND_NS * 5 / 2) /* the least time between moves beyond MOVES_MAX */
 
@@ -123,7 +124,7 @@ bool owners_find_given(const struct learn *learn, const struct claim *claim,
 	const struct remote_vport *remote = find_remote_owner(learn, claim);
 	const bool is_within_own = spec_has_within(vport->spec, &claim->address);
 
-	if (!remote && !is_within_own && claim->what != DFW_CLAIM_GIVEN)
+	if (!remote && !is_within_own && !claim_is_leased(learn, claim))
 		remote = machine_set_owner(realised->remote.machines,
 					   address_on(vport, claim->vlan, &claim->address).space,
 					   &claim->address);
@@ -133,7 +134,9 @@ bool owners_find_given(const struct learn *learn, const struct claim *claim,
 		name_local_owner(learn, local, claim, decision);
 	else if (remote)
 		name_remote_owner(remote, claim, decision);
-	return decision->is_reserved || local || remote;
+	else if (!vouchers_cover(learn, claim))
+		decision->privilege = privileges_find(learn->privileges, vport, &claim->address);
+	return decision->is_reserved || decision->privilege || local || remote;
 }
 
 /* ---- Learned addresses ----------------------------------------------------------------------- */
@@ -268,6 +271,8 @@ struct claim_decision owners_decide(struct learn *learn, struct wanted *wanted,
 		return decision;
 	if (spec_learn(wanted_change(candidate), &claim->address) < 0)
 		return (struct claim_decision){};
+	if (vouchers_cover(learn, claim))
+		spec_vouch(wanted_change(candidate), &claim->address);
 	for (; learner; learner = next_learner(wanted, candidate, claim, learner))
 		spec_forget(wanted_change(learner), &claim->address);
 	if (*learn->cluster_member && vport->config.flags & DFW_VPORT_LEARNS_FIRST)

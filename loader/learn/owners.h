@@ -11,8 +11,8 @@
 /* Returns another host's vport that has the claimed address while its VM runs, or NULL. */
 const struct remote_vport *owners_running_elsewhere(const struct learn *learn,
 						    const struct claim *claim);
-/* Whether the claimed address is reserved, or is given to another vport or to a machine outside. If
- * so, describes that owner in `decision`. */
+/* Whether the claimed address is reserved, is given to another vport or to a machine outside, or is
+ * privileged while nothing vouches for the claim. If so, `decision` says which. */
 bool owners_find_given(const struct learn *learn, const struct claim *claim,
 		       struct claim_decision *decision);
 /* Decides the claim, and changes `wanted` if the address is learned or moves. */

@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Asks VMs and the network who holds an address, and keeps the state of those questions. */
+#include <dfw/mac.h>
+
 #include "common/base/addr.h"
 #include "common/base/log.h"
 #include "libdfw/pins/view_pins.h"
@@ -76,6 +78,12 @@ void question_forget_all(const struct learn *learn, uint32_t slot)
 		log_errno(r, "cannot remove the address probes of a removed vport");
 }
 
+bool claim_is_leased(const struct learn *learn, const struct claim *claim)
+{
+	return claim->what == DFW_CLAIM_GIVEN ||
+	       question_state(learn, claim->slot, &claim->address, DFW_PROBE_LEASE);
+}
+
 /* ---- Recent addresses ------------------------------------------------------------------------ */
 
 struct recent_address *question_recent(struct learn *learn, struct space_address address)
@@ -141,8 +149,9 @@ static void probe_vm(const struct vport *vport, const struct dfw_addr *address, 
 {
 	const struct address_probe probe = question_probe(vport, address, vlan, mac);
 
+	/* A macvlan would deliver the answer to itself, if the probe named its own MAC. */
 	if (vport->ifindex && addr_is_v4(address))
-		check_asked(vport, ask_vm_by_probe(&probe, has_answered));
+		check_asked(vport, ask_vm_by_probe(&probe, has_answered || mac_shared(mac)));
 }
 
 void question_ask_vm(const struct learn *learn, const struct vport *vport,
@@ -154,19 +163,35 @@ void question_ask_vm(const struct learn *learn, const struct vport *vport,
 		question_state(learn, vport->slot, address, DFW_PROBE_TO_VM) == DFW_PROBE_CHECKING;
 
 	question_ask_plainly(learn, vport, address, vlan);
-	for (size_t i = 0; i < spec->nr_macs; i++)
-		probe_vm(vport, address, vlan, spec->macs[i].bytes, has_answered);
-	if (mac && (!spec->nr_macs || !spec_takes_mac(spec, mac)))
+	if (mac)
 		probe_vm(vport, address, vlan, mac, has_answered);
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (!mac || memcmp(mac, spec->macs[i].bytes, sizeof(spec->macs[i].bytes)) != 0)
+			probe_vm(vport, address, vlan, spec->macs[i].bytes, has_answered);
+}
+
+/* In IPv6, only the device that has an address answers for it anyway. */
+void question_ask_router(const struct learn *learn, const struct vport *vport,
+			 const struct dfw_addr *address, uint16_t vlan, const uint8_t mac[6])
+{
+	if (!addr_is_v4(address)) {
+		question_ask_plainly(learn, vport, address, vlan);
+		return;
+	}
+	question_set(learn, vport->slot, address, DFW_PROBE_TO_VM, DFW_PROBE_OPEN);
+	probe_vm(vport, address, vlan, mac, false);
 }
 
 void question_ask_for_proof(const struct learn *learn, const struct vport *vport,
-			    const struct dfw_event *event)
+			    const struct dfw_event *event, const uint8_t *first)
 {
 	const struct dfw_addr *address = &event->key.local;
 
-	if (question_state(learn, vport->slot, address, DFW_PROBE_TO_VM) != DFW_PROBE_ANSWERED)
-		probe_vm(vport, address, event->key.vlan, event->mac, true);
+	if (question_state(learn, vport->slot, address, DFW_PROBE_TO_VM) == DFW_PROBE_ANSWERED)
+		return;
+	if (first)
+		probe_vm(vport, address, event->key.vlan, first, true);
+	probe_vm(vport, address, event->key.vlan, event->mac, true);
 }
 
 void question_ask_network(const struct vport *vport, const struct address_probe *probe)

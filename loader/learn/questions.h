@@ -7,6 +7,7 @@
  * after an answer that a proxy could give, and DFW_PROBE_ANSWERED once the VM has shown that it
  * holds the address. */
 
+#include "common/base/addr.h"
 #include "common/base/clock.h"
 #include "loader/kernel/ask.h"
 #include "loader/learn/learn.h"
@@ -28,6 +29,12 @@ static inline bool is_within(uint64_t then_ns, uint64_t limit_ns)
 static inline bool same_address(const struct dfw_addr *a, const struct dfw_addr *b)
 {
 	return memcmp(a, b, sizeof(*a)) == 0;
+}
+
+/* Whether both are of one family and scope. A booting VM gets them at about the same time. */
+static inline bool addresses_are_alike(const struct dfw_addr *a, const struct dfw_addr *b)
+{
+	return addr_is_v4(a) == addr_is_v4(b) && addr_is_link_local6(a) == addr_is_link_local6(b);
 }
 
 /* Pairs the address with the address space of this VLAN of the vport. */
@@ -54,6 +61,9 @@ void question_forget(const struct learn *learn, uint32_t slot, const struct dfw_
 /* Removes all questions of the slot. */
 void question_forget_all(const struct learn *learn, uint32_t slot);
 
+/* Whether a DHCP server has leased the claimed address to the VM, even while dfwd was stopped. */
+bool claim_is_leased(const struct learn *learn, const struct claim *claim);
+
 /* Finds or creates the record of the address. */
 struct recent_address *question_recent(struct learn *learn, struct space_address address);
 /* Removes the records that have expired. */
@@ -68,12 +78,16 @@ struct address_probe claim_probe(const struct learn *learn, const struct claim *
 void question_ask_plainly(const struct learn *learn, const struct vport *vport,
 			  const struct dfw_addr *address, uint16_t vlan);
 /* Asks the VM in every way that cannot look like a duplicate. `mac` is one that the VM has used,
- * or NULL. */
+ * and is asked first; or NULL. */
 void question_ask_vm(const struct learn *learn, const struct vport *vport,
 		     const struct dfw_addr *address, uint16_t vlan, const uint8_t *mac);
-/* The VM has answered as a proxy could, in this event. Asks it for proof. */
+/* Asks the VM so that only its device with this virtual MAC answers. */
+void question_ask_router(const struct learn *learn, const struct vport *vport,
+			 const struct dfw_addr *address, uint16_t vlan, const uint8_t mac[6]);
+/* The VM has answered as a proxy could, in this event. Asks it for proof, and at the MAC `first`
+ * before that, unless it is NULL. */
 void question_ask_for_proof(const struct learn *learn, const struct vport *vport,
-			    const struct dfw_event *event);
+			    const struct dfw_event *event, const uint8_t *first);
 /* Asks the network on the VM's behalf. */
 void question_ask_network(const struct vport *vport, const struct address_probe *probe);
 

@@ -7,6 +7,7 @@
 #include "loader/learn/holdings.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/refusals.h"
+#include "loader/learn/standby.h"
 
 #define FAILOVER_NS   (2 * SECOND_NS)  /* how long the previous master may still hold an address */
 #define WARNING_NS    (3 * SECOND_NS)  /* from then on a refusal is a problem */
@@ -75,6 +76,11 @@ bool refusals_add(struct learn *learn, const struct claim *claim,
 		!refusal || !claim->is_retry || refusal->decision.outcome != decision->outcome;
 	const bool is_defended = claim->taken || claim->learner == HOLDING_ANSWERED;
 
+	if (claim->is_of_backup) {
+		if (refusal && !standby_is_virtual_mac(claimant(learn, claim), refusal->mac))
+			refusals_drop(learn, claim->slot, &claim->address);
+		return false;
+	}
 	if (!refusal)
 		refusal = new_refusal(learn, claim, decision->outcome == OUTCOME_LIMIT);
 	if (!refusal)
@@ -126,16 +132,26 @@ static void remind_holder(struct learn *learn, const struct vport *vport,
 	const struct address_probe probe = claim_probe(learn, claim);
 	struct vport *holder = local_holder(learn, refusal);
 
-	if (holder)
-		holdings_challenge(holder, &claim->address, claim->vlan, monotonic_ns());
-	else
+	if (!holder) {
 		question_ask_network(vport, &probe);
+		return;
+	}
+	holdings_contest(holder, &claim->address, claim->mac);
+	holdings_challenge(holder, &claim->address, claim->vlan, monotonic_ns());
 }
 
 static bool is_upheld(const struct learn *learn, const struct refusal *refusal)
 {
-	return refusal && refusal->is_contested &&
-	       (local_holder(learn, refusal) || remote_holder(learn, refusal));
+	const struct remote_vport *remote;
+	const struct vport *local;
+
+	if (!refusal || !refusal->is_contested)
+		return false;
+	local = local_holder(learn, refusal);
+	if (local)
+		return !spec_is_quarantined(local->spec);
+	remote = remote_holder(learn, refusal);
+	return remote && !tags_get(remote->vport.tags, remote->vport.nr_tags, POLICY_QUARANTINE);
 }
 
 /* Linux answers for an address on all its NICs, so a clone would otherwise have a new claim. */
@@ -160,7 +176,7 @@ bool refusals_uphold(struct learn *learn, const struct vport *vport, const struc
 		refusal->questions = 0;
 	}
 	/* A backup router may have answered from its own MAC. As master it has the virtual one. */
-	if (event->reason == DFW_CLAIM_USED &&
+	if ((event->reason == DFW_CLAIM_USED || standby_is_virtual_mac(vport, event->mac)) &&
 	    memcmp(refusal->mac, event->mac, sizeof(refusal->mac)) != 0) {
 		memcpy(refusal->mac, event->mac, sizeof(refusal->mac));
 		refusal->mac_ns = monotonic_ns();
@@ -189,7 +205,12 @@ static bool goes_on(struct learn *learn, struct refusal *refusal)
 	refusal->questions++;
 	refusal->due_ns =
 		now + (is_problem(refusal) || refusal->is_contested ? PATIENT_NS : EAGER_NS);
-	question_ask_vm(learn, vport, &claim->address, claim->vlan, claim->mac);
+	if (standby_is_virtual_mac(vport, refusal->mac))
+		question_ask_router(learn, vport, &claim->address, claim->vlan, refusal->mac);
+	else
+		question_ask_vm(learn, vport, &claim->address, claim->vlan,
+				standby_shared_mac(learn, vport, &claim->address, claim->vlan)
+					?: claim->mac);
 	return true;
 }
 
@@ -250,6 +271,15 @@ static const char *describe_holder(const struct learn *learn, struct arena *aren
 	return conflict_party(owner, arena);
 }
 
+static const char *describe_grant(struct arena *arena, const struct vport *vport,
+				  const char *address)
+{
+	return arena_printf(arena,
+			    "grant it by `dfwctl vport set %s --ip +%s` (with --shared-ip at each "
+			    "VM if it fails over)",
+			    vport->spec->name, address);
+}
+
 static const char *describe_refusal(const struct learn *learn, struct arena *arena,
 				    const struct vport *vport, const struct refusal *refusal)
 {
@@ -262,6 +292,10 @@ static const char *describe_refusal(const struct learn *learn, struct arena *are
 				    "VM %s is refused %s, which is in the group " POLICY_RESERVED
 				    ": change it, or run `dfwctl vport set %s --ip +%s`",
 				    vm, address, vport->spec->name, address);
+	if (refusal->decision.privilege)
+		return arena_printf(arena, "VM %s is refused %s, %s: change it, or %s", vm, address,
+				    privilege_text(refusal->decision.privilege),
+				    describe_grant(arena, vport, address));
 	if (refusal->decision.owner_has_learned)
 		handover = arena_printf(arena,
 					", or stop that and run `dfwctl vport set %s --forget %s`",
@@ -302,17 +336,27 @@ static struct string_list list_rivals(struct arena *arena, const struct vport *v
 	return texts;
 }
 
-static struct string_list list_unwatched(const struct learn *learn, struct arena *arena,
-					 const struct vport *vport)
+/* Adds the addresses with this privilege that the VM had taken before they got it. */
+static void list_unvouched(const struct learn *learn, struct arena *arena,
+			   const struct vport *vport, enum privilege privilege,
+			   struct string_list *texts)
 {
-	struct string_list texts = {};
+	const struct vport_spec *spec = vport->spec;
 	char address[ADDR_TEXT_LEN];
 
-	if (holdings_are_unwatched(learn, vport, WARNING_NS))
-		for (size_t i = 0; i < vport->spec->nr_learned; i++)
-			*list_push(arena, &texts) =
-				arena_strdup(arena, addr_format(&vport->spec->learned[i], address));
-	return texts;
+	for (size_t i = 0; i < spec->nr_learned && !spec_is_quarantined(spec); i++) {
+		if (spec_is_vouched(spec, &spec->learned[i]) ||
+		    privileges_find(learn->privileges, vport, &spec->learned[i]) != privilege)
+			continue;
+		addr_format(&spec->learned[i], address);
+		*list_push(arena, texts) = arena_printf(
+			arena,
+			"VM %s has learned %s by using it, and it is now %s: %s, or take it away "
+			"by "
+			"`dfwctl vport set %s --forget %s`",
+			vm_name(spec->vm, spec->name), address, privilege_text(privilege),
+			describe_grant(arena, vport, address), spec->name, address);
+	}
 }
 
 static void add_texts(struct arena *arena, struct string_map *map, const struct vport *vport,
@@ -333,7 +377,10 @@ static void describe_vport(const struct learn *learn, struct arena *arena,
 			   const struct vport *vport, struct address_problems *problems)
 {
 	struct string_list refused = {}, conflicts = list_rivals(arena, vport), surplus = {};
+	struct string_list unvouched = {};
 
+	list_unvouched(learn, arena, vport, PRIVILEGE_OF_MANAGEMENT, &conflicts);
+	list_unvouched(learn, arena, vport, PRIVILEGE_OF_RULE, &unvouched);
 	list_for_each (refusal, &learn->refusals) {
 		const bool lasts = refusal->used_ns - refusal->first_ns >= ERROR_NS;
 
@@ -348,7 +395,7 @@ static void describe_vport(const struct learn *learn, struct arena *arena,
 	add_texts(arena, &problems->refused, vport, refused);
 	add_texts(arena, &problems->conflicts, vport, conflicts);
 	add_texts(arena, &problems->surplus, vport, surplus);
-	add_texts(arena, &problems->unwatched, vport, list_unwatched(learn, arena, vport));
+	add_texts(arena, &problems->unvouched, vport, unvouched);
 }
 
 struct address_problems refusals_describe(const struct learn *learn, struct arena *arena)

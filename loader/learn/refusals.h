@@ -9,7 +9,8 @@
 
 #include "loader/learn/learn.h"
 
-/* Records a refused claim. Returns false if the claim was a retry, and nothing has changed. */
+/* Records a refused claim. Returns false if it is a backup router's, or a retry that changes
+ * nothing. */
 bool refusals_add(struct learn *learn, const struct claim *claim,
 		  const struct claim_decision *decision);
 /* Whether the vport is refused the address. */
@@ -28,7 +29,7 @@ struct address_problems {
 	struct string_map refused;   /* its VM has been refused addresses for some seconds */
 	struct string_map conflicts; /* that lasts, or another machine holds its addresses, too */
 	struct string_map surplus;   /* it has no room for addresses of its VM */
-	struct string_map unwatched; /* nobody would notice another holder of its addresses */
+	struct string_map unvouched; /* it has learned an address that a rule has named since */
 };
 
 /* Describes the refused and contested addresses for `status`. */

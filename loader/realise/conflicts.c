@@ -45,7 +45,8 @@ void conflicts_note(struct conflicts *conflicts, const struct listing *listing,
 		 * (`ambiguous`) exactly when its VM is stopped. Record the exceptions, as when a
 		 * migrating VM is running on the other host. */
 		const bool follows_other_host =
-			!candidate->remote && conflict.ambiguous != specs[i]->vm_stopped;
+			!candidate->remote &&
+			conflict.ambiguous != vport_of_spec(specs[i]).ambiguous;
 		const bool is_restricted = conflict.loss || conflict.lost_addresses ||
 					   conflict.lost_prefixes || follows_other_host;
 		struct kept_conflict *kept;

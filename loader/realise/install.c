@@ -277,6 +277,13 @@ static void fill_offers(struct dfw_vport_config *config, const struct vport_spec
 	}
 }
 
+/* A quarantined master must not answer for a shared service address, or its standby would get only
+ * a part of the traffic. */
+static bool leaves_to_standby(const struct vport_spec *spec, const struct policy_prefix *prefix)
+{
+	return prefix->bits == DFW_ADDR_BITS && spec->nr_addresses && spec_is_quarantined(spec);
+}
+
 static void fill_vport_prefixes(const struct revision *revision, size_t of,
 				struct dfw_vport_config *config)
 {
@@ -286,8 +293,11 @@ static void fill_vport_prefixes(const struct revision *revision, size_t of,
 		config->flags |= DFW_VPORT_RESERVED;
 	for (size_t i = 0; i < spec->nr_prefixes; i++) {
 		const struct policy_prefix *prefix = &spec->prefixes[i];
-		uint32_t index = config->nr_addresses++;
+		const uint32_t index = config->nr_addresses;
 
+		if (leaves_to_standby(spec, prefix))
+			continue;
+		config->nr_addresses++;
 		config->addresses[index] = prefix->address;
 		config->address_bits[index] = prefix->bits;
 		if (!revision_has_prefix(revision, of, prefix))
@@ -406,6 +416,7 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 	config->slot = active->slot;
 	config->flags = active->flags & DFW_VPORT_SWITCHES;
 	config->next_sibling = active->next_sibling;
+	config->isolated_sibling = active->isolated_sibling;
 	config->captures = active->captures;
 	config->led_since_cs = active->led_since_cs;
 	config->rules_due_s = active->rules_due_s;

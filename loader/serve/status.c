@@ -235,7 +235,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.address_conflicts = addresses.conflicts,
 		.refused_addresses = addresses.refused,
 		.surplus_addresses = addresses.surplus,
-		.unwatched_addresses = addresses.unwatched,
+		.unvouched_addresses = addresses.unvouched,
 		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),

@@ -156,8 +156,10 @@ static int unpin_addresses(const struct policy *policy, struct vport_spec *spec)
 	if (policy && !spec_learns(spec, policy))
 		return fail(-EINVAL, "learn: the profile of vport %s has `learn-addresses off`",
 			    spec->name);
-	for (size_t i = 0; i < given->nr_addresses - given->nr_learned; i++)
+	for (size_t i = 0; i < given->nr_addresses - given->nr_learned; i++) {
 		spec_learn(spec, &given->addresses[i]);
+		spec_vouch(spec, &given->addresses[i]);
+	}
 	return 0;
 }
 

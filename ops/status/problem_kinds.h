@@ -88,9 +88,9 @@
 	X(ADDRESS_LIMIT, "address-limit", false, \
 	  "raise `max-learned` in its profile, or give it a prefix by `dfwctl vport set VPORT " \
 	  "--ip +PREFIX`") \
-	X(ADDRESS_UNWATCHED, "address-unwatched", false, \
-	  "bring the VM's link up, or end the address by `dfwctl vport set VPORT --forget " \
-	  "ADDRESS`; it ends by itself after a minute") \
+	X(ADDRESS_UNGRANTED, "address-ungranted", false, \
+	  "if the rule means this VM, run `dfwctl vport set VPORT --ip +ADDRESS`; otherwise " \
+	  "`--forget ADDRESS`") \
 	X(NOT_LEARNING, "not-learning", false, \
 	  "run `dfwctl vport set VPORT --learn`; to keep it as it is, give it a profile with " \
 	  "`learn-addresses off`") \

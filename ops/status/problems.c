@@ -269,11 +269,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_ADDRESS_REFUSED, "%s", one->value);
 	list_for_each (one, &dfwd->surplus_addresses)
 		add_problem(about(at, one->key), PROBLEM_ADDRESS_LIMIT, "%s", one->value);
-	list_for_each (one, &dfwd->unwatched_addresses)
-		add_problem(about(at, one->key), PROBLEM_ADDRESS_UNWATCHED,
-			    "its device has no carrier, so another machine could get its VM's tags "
-			    "unnoticed, by using %s",
-			    one->value);
+	list_for_each (one, &dfwd->unvouched_addresses)
+		add_problem(about(at, one->key), PROBLEM_ADDRESS_UNGRANTED, "%s", one->value);
 	list_for_each (name, &dfwd->not_learning)
 		add_problem(
 			about(at, *name), PROBLEM_NOT_LEARNING,
@@ -547,7 +544,7 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 bool problem_is_urgent(enum problem problem)
 {
 	return problem_kinds[problem].is_error || problem == PROBLEM_ADDRESS_REFUSED ||
-	       problem == PROBLEM_ADDRESS_LIMIT || problem == PROBLEM_ADDRESS_UNWATCHED;
+	       problem == PROBLEM_ADDRESS_LIMIT || problem == PROBLEM_ADDRESS_UNGRANTED;
 }
 
 struct reported_problem_list problems_report(struct arena *arena,

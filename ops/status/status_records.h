@@ -140,8 +140,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(string_map, surplus_addresses, VIEWER,                                                   \
 	  "by vport: the addresses of its VM for which it has no room", .omit_empty = true)        \
-	F(string_map, unwatched_addresses, VIEWER,                                                 \
-	  "by vport: the learned addresses that another machine could take unnoticed",             \
+	F(string_map, unvouched_addresses, VIEWER,                                                 \
+	  "by vport: the addresses that its VM had merely taken, and that a rule names now",       \
 	  .omit_empty = true)                                                                      \
 	F(string_list, not_learning, VIEWER,                                                       \
 	  "vports without an address that release 0.6 has made, and that do not learn",            \

@@ -164,6 +164,9 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(boolean, vm_stopped, TENANT,                                                             \
 	  "only if its VM has ended, and so have the rights of its addresses", .omit_empty = true) \
+	F(boolean, no_carrier, TENANT,                                                             \
+	  "only if its device has lost its carrier, and so its addresses their rights",            \
+	  .omit_empty = true)                                                                      \
 	F(u32, steering_tag, VIEWER,                                                               \
 	  "the outer VLAN tag of its mirrored and inspected packets on its host",                  \
 	  .omit_empty = true)                                                                      \

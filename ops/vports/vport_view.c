@@ -245,6 +245,7 @@ static void describe_spec(const struct vport_spec *spec, struct arena *arena,
 	status->uuid = arena_strdup(arena, uuid_format(spec->uuid, uuid));
 	status->epoch = (int64_t)spec->epoch;
 	status->vm_stopped = spec->vm_stopped;
+	status->no_carrier = spec->no_carrier;
 	status->learns_by_default = spec_learns_by_default(spec);
 	status->local.found = spec->found;
 	status->local.pattern = arena_strdup(arena, spec->pattern);

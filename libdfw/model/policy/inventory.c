@@ -173,7 +173,9 @@ static struct candidate local_candidate(const struct vport_spec *spec, struct re
 				      .liveness = spec->vm_stopped ? LIVENESS_VM_STOPPED
 								   : LIVENESS_NO_DEVICE};
 
-	if (spec->attached)
+	if (spec->no_carrier)
+		candidate.liveness = LIVENESS_VM_STOPPED;
+	else if (spec->attached)
 		candidate.liveness = LIVENESS_DEVICE;
 	else if (twin && twin->liveness != LIVENESS_ENDED)
 		candidate.liveness = twin->liveness;

@@ -235,7 +235,7 @@ static size_t untagged_entry_bytes(const struct vport_spec *spec)
 	const size_t unused = DFW_VPORT_ADDRESSES - spec->nr_ips - spec->nr_shared_ips;
 	const size_t name_bytes = 3 + strlen(spec->name);
 	const size_t learned_bytes = LEARNED_BYTES * MIN(unused, (size_t)LEARNED_KEPT);
-	const size_t state_bytes = 8; /* what the host adds about the vport's current state */
+	const size_t state_bytes = 18; /* what the host adds about the vport's current state */
 	size_t bytes = name_bytes + state_bytes + learned_bytes + record_entry_bytes(spec);
 
 	for (size_t i = 0; i < nr_vport_fields; i++)

@@ -29,6 +29,8 @@ enum liveness liveness_of(const json_t *json)
 {
 	if (json_is_true(json_object_get(json, "ended")))
 		return LIVENESS_ENDED;
+	if (json_is_true(json_object_get(json, "no_carrier")))
+		return LIVENESS_VM_STOPPED;
 	if (json_is_true(json_object_get(json, "attached")) || json_text(json, "open"))
 		return LIVENESS_DEVICE;
 	if (json_is_true(json_object_get(json, "vm_stopped")))

@@ -27,8 +27,9 @@ struct vport_spec;
 enum liveness {
 	/* removed by an operator, though its host may be unaware or still run the VM */
 	LIVENESS_ENDED,
-	LIVENESS_VM_STOPPED, /* its device has been missing for seconds, outside a migration */
-	LIVENESS_NO_DEVICE,  /* its device has just gone */
+	/* its device or its carrier has been missing for seconds, outside a migration */
+	LIVENESS_VM_STOPPED,
+	LIVENESS_NO_DEVICE, /* its device has just gone */
 	LIVENESS_DEVICE,
 };
 
@@ -45,7 +46,7 @@ struct remote_vport {
 	uint64_t epoch;
 	enum liveness liveness;
 	bool lost;	    /* its host is dead */
-	bool learned_stale; /* its host is dead, so its learned addresses lose to any live claim */
+	bool learned_stale; /* no dfwd confirms its learned addresses, so they lose to others */
 	bool is_host;	    /* the vport protects its host itself, not a VM */
 	bool plain;	    /* its host lacks the operator role */
 

@@ -594,6 +594,7 @@ static void remove_learned(struct vport_spec *spec, size_t index)
 	memmove(&spec->learned[index], &spec->learned[index + 1],
 		(spec->nr_learned - index) * sizeof(spec->learned[0]));
 	spec->pending = (spec->pending & before) | (spec->pending >> 1 & ~before);
+	spec->vouched = (spec->vouched & before) | (spec->vouched >> 1 & ~before);
 }
 
 void spec_derive_addresses(struct vport_spec *spec)
@@ -622,6 +623,7 @@ void spec_derive_addresses(struct vport_spec *spec)
 			remove_learned(spec, i);
 	}
 	spec->pending &= (uint32_t)((1ULL << spec->nr_learned) - 1);
+	spec->vouched &= (uint32_t)((1ULL << spec->nr_learned) - 1);
 	if (spec->nr_ips)
 		spec->predates_learning = false;
 }
@@ -664,6 +666,25 @@ int spec_learn(struct vport_spec *spec, const struct dfw_addr *addr)
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr)
 {
 	return addr_listed(spec->learned, spec->nr_learned, addr);
+}
+
+/* Returns the address's bit in `vouched`, or 0. */
+static uint32_t bit_of_learned(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	for (size_t i = 0; i < spec->nr_learned; i++)
+		if (memcmp(&spec->learned[i], addr, sizeof(*addr)) == 0)
+			return 1U << i;
+	return 0;
+}
+
+bool spec_is_vouched(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	return spec->vouched & bit_of_learned(spec, addr);
+}
+
+void spec_vouch(struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	spec->vouched |= bit_of_learned(spec, addr);
 }
 
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr)
@@ -1049,6 +1070,9 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 	config->flags &= ~(uint32_t)DFW_VPORT_MONITOR;
 	if (monitors && !spec_is_quarantined(spec))
 		config->flags |= DFW_VPORT_MONITOR;
+	/* ARP and ND pass a quarantine, so they must not draw other machines' traffic into it. */
+	if (spec_is_quarantined(spec))
+		config->profile.flags |= DFW_PROFILE_GUARD_ADDRESS;
 	if (!spec_is_host(spec))
 		return;
 	/* Relax anti-spoofing and address learning for a vport that protects the host itself: the
@@ -1102,6 +1126,10 @@ json_t *spec_to_json(const struct vport_spec *spec)
 		r |= json_object_set_new(json, "learns_by_default", json_true());
 	if (spec->leaving)
 		r |= json_object_set_new(json, "leaving", json_true());
+	if (spec->vouched)
+		r |= json_object_set_new(json, "vouched", json_integer(spec->vouched));
+	if (spec->no_carrier)
+		r |= json_object_set_new(json, "no_carrier", json_true());
 	if (spec->vm_stopped)
 		r |= json_object_set_new(json, "vm_stopped", json_true());
 	if (r < 0)
@@ -1157,6 +1185,9 @@ int spec_follow_converted(struct vport_spec *spec, const json_t *before, const j
 		spec->predates_learning = false;
 	else if (!before)
 		spec->predates_learning = true;
+	if (json_object_get(changes, "learned") ||
+	    json_number(now, "vouched") != json_number(before, "vouched"))
+		spec->vouched = (uint32_t)json_number(now, "vouched");
 	return read_learned(spec, json_object_get(changes, "learned"));
 }
 
@@ -1176,7 +1207,7 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.here = true,
 		.only_learned = spec->nr_addresses == spec->nr_learned && spec->nr_prefixes == 0,
 		.learns_by_default = spec_learns_by_default(spec),
-		.ambiguous = spec->vm_stopped,
+		.ambiguous = spec->vm_stopped || spec->no_carrier,
 		.networks = spec->networks,
 		.nr_networks = spec->nr_networks,
 		.spaces = spec->spaces,
@@ -1200,6 +1231,7 @@ int spec_from_converted(const json_t *json, struct vport_spec **spec)
 	read->predates_learning = !json_is_true(json_object_get(json, "learns_by_default"));
 	if (r == 0)
 		r = spec_read(read, json);
+	read->vouched = (uint32_t)json_number(json, "vouched");
 	if (r == 0)
 		r = read_learned(read, json_object_get(json, "learned"));
 	if (r < 0)
@@ -1217,6 +1249,7 @@ int spec_from_converted(const json_t *json, struct vport_spec **spec)
 	read->host.confirmed = json_is_true(json_object_get(json, "confirmed"));
 	read->leaving = json_is_true(json_object_get(json, "leaving"));
 	read->vm_stopped = json_is_true(json_object_get(json, "vm_stopped"));
+	read->no_carrier = json_is_true(json_object_get(json, "no_carrier"));
 	read->attached = json_is_true(json_object_get(json, "attached"));
 	read->found = json_is_true(json_object_get(json, "found"));
 	if (pattern && strlen(pattern) < sizeof(read->pattern))

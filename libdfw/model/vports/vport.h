@@ -140,6 +140,8 @@ struct vport_spec {
 	size_t nr_learned;
 	/* Bit i: other hosts may not know learned[i] yet, see DFW_ADDRESS_PENDING. Not in JSON. */
 	uint32_t pending;
+	/* Bit i: more than the VM's word vouches for learned[i], see loader/learn/vouchers.h. */
+	uint32_t vouched;
 	/* Release 0.6 has made the vport without an address, so that its VM may use any. It does
 	 * not learn by default until an operator says so. */
 	bool predates_learning;
@@ -181,6 +183,7 @@ struct vport_spec {
 	bool found;	 /* the device was found by the VM's MAC; `dev` is only its latest name */
 	bool leaving;	 /* its VM migrates, and may run on another host already */
 	bool vm_stopped; /* its VM has stopped, so its addresses lose the rights of its groups */
+	bool no_carrier; /* its device has lost its carrier, which has the same effect */
 	bool attached;	 /* its device exists, as far as the policy knows. Not in JSON. */
 	/* How long a new vport picks up connections that were open before it existed, or
 	 * ADOPT_IF_BUSY. Not in JSON. */
@@ -301,6 +304,10 @@ bool spec_learns(const struct vport_spec *spec, const struct policy *policy);
 void spec_pin(struct vport_spec *spec);
 /* Has the vport learned the address? */
 bool spec_has_learned(const struct vport_spec *spec, const struct dfw_addr *addr);
+/* Whether the vport has learned the address, and has its bit in `vouched`. */
+bool spec_is_vouched(const struct vport_spec *spec, const struct dfw_addr *addr);
+/* Sets that bit, if the vport has learned the address. */
+void spec_vouch(struct vport_spec *spec, const struct dfw_addr *addr);
 /* Removes a learned address, if the vport has it. */
 void spec_forget(struct vport_spec *spec, const struct dfw_addr *addr);
 /* Adds a new learned address. -EINVAL: no VM can have that address; -ENOSPC: the list is full. */

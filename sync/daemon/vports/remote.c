@@ -228,20 +228,23 @@ static int by_vport_id(const void *a, const void *b)
 }
 
 /* A suspicion counts, since VRRP fails over sooner than a host is declared dead. */
-static bool is_silent(const struct host_view *host)
+static bool is_silent(const struct found_vport *found)
 {
-	return host->suspect || (host->dead && !host->unheard);
+	const struct host_view *host = found->host;
+
+	return host->suspect || (host->dead && !host->unheard) ||
+	       !vport_attribute(found->entry.description, VPORT_UNCONFIRMED).bad;
 }
 
 /* Sets "learned_stale" if the vport has addresses that were learned from its traffic. It is true if
- * the vport's host is silent, so that these addresses lose to a live host's claim (invariant A10
+ * the vport's host or its dfwd is silent, so that these addresses lose to a live claim (A10
  * in docs/sync-design.md). It is null just after this daemon or that host's has restarted, and dfwd
  * then keeps its previous value. */
 static void mark_stale_addresses(json_t *vport, const struct found_vport *found)
 {
 	if (!json_array_size(json_object_get(vport, "learned")))
 		return;
-	if (is_silent(found->host))
+	if (is_silent(found))
 		json_object_set_new(vport, "learned_stale", json_true());
 	else if (found->host->unheard || found->previous_start)
 		json_object_set_new(vport, "learned_stale", json_null());
@@ -382,7 +385,7 @@ static void offer_vport(const struct syncd *d, const struct found_vport *found,
 		return;
 	info.status.host = found->host->name;
 	add_cluster_status(d, found, &arena, &info.status.cluster);
-	info.status.cluster.learned_stale = info.status.learned_ips.nr && is_silent(found->host);
+	info.status.cluster.learned_stale = info.status.learned_ips.nr && is_silent(found);
 	packed = record_encode(packed_vport_info, &info);
 	share->bytes += json_string_length(packed);
 	if (vport_page_takes(page, &info) && json_array_append(list, packed) < 0)

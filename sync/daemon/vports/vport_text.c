@@ -46,6 +46,9 @@ __attribute__((unused)) static void wire_numbers_must_differ(uint8_t number)
 	case VPORT_SUCCESSOR:
 	case VPORT_STEERING_TAG:
 	case VPORT_RECORD:
+	case VPORT_NO_CARRIER:
+	case VPORT_VOUCHED:
+	case VPORT_UNCONFIRMED:
 	case VPORT_WIRE_LEARNED:
 		VPORT_FIELDS(CASE_OF_FIELD, )
 		break;
@@ -176,6 +179,7 @@ static int encode_vport(const json_t *json, json_t *tags, const json_t *record,
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
 	const uint16_t tag = htons((uint16_t)json_number(json, "steering_tag"));
+	const uint32_t vouched = htonl((uint32_t)json_number(json, "vouched"));
 	struct writer writer;
 	uint8_t state = 0;
 	int r;
@@ -196,6 +200,12 @@ static int encode_vport(const json_t *json, json_t *tags, const json_t *record,
 		put_value(&writer, VPORT_VM_STOPPED, NULL, 0);
 	if (json_is_true(json_object_get(json, "learns_by_default")))
 		put_value(&writer, VPORT_LEARNS_BY_DEFAULT, NULL, 0);
+	if (json_is_true(json_object_get(json, "no_carrier")))
+		put_value(&writer, VPORT_NO_CARRIER, NULL, 0);
+	if (json_is_true(json_object_get(json, "unconfirmed")))
+		put_value(&writer, VPORT_UNCONFIRMED, NULL, 0);
+	if (vouched)
+		put_value(&writer, VPORT_VOUCHED, &vouched, sizeof(vouched));
 	if (tag)
 		put_value(&writer, VPORT_STEERING_TAG, &tag, sizeof(tag));
 	for (size_t i = 0; i < nr_vport_fields && r == 0; i++) {
@@ -447,6 +457,8 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 			status->cluster.managed = true;
 		else if (number == VPORT_VM_STOPPED)
 			status->vm_stopped = true;
+		else if (number == VPORT_NO_CARRIER)
+			status->no_carrier = true;
 		else if (number == VPORT_LEARNS_BY_DEFAULT)
 			status->learns_by_default = true;
 		else if (number == VPORT_MONITORING)
@@ -476,6 +488,15 @@ int vport_to_info(struct uuid vport, uint64_t epoch, struct slice slice, struct 
 	return list_vlans(&vlans, arena, &status->settings.vlans);
 }
 
+static uint32_t get_vouched(struct slice slice)
+{
+	struct reader value = vport_attribute(slice, VPORT_VOUCHED);
+	uint32_t vouched = 0;
+
+	get_bytes(&value, &vouched, sizeof(vouched));
+	return ntohl(vouched);
+}
+
 int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t **json)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -487,6 +508,8 @@ int vport_to_json(struct uuid vport, uint64_t epoch, struct slice slice, json_t 
 	*json = record_encode(vport_info, &info);
 	if (!info.status.record && !vport_attribute(slice, VPORT_RECORD).bad)
 		json_object_set_new(*json, "record", json_object());
+	if (get_vouched(slice))
+		json_object_set_new(*json, "vouched", json_integer(get_vouched(slice)));
 	/* The registry has neither of these. */
 	json_object_del(*json, "state");
 	json_object_del(*json, "conflict");

@@ -4,10 +4,13 @@
 
 #include "common/base/json.h"
 #include "common/base/log.h"
+#include "libdfw/model/vports/vport.h"
 #include "sync/daemon/daemon.h"
 #include "common/base/uuid.h"
 
 #define SWEEP_MS 60000
+/* A restart of dfwd takes less, and so does a returned dfwd to ask its VMs for their addresses. */
+#define CONFIRMATION_MS 2000
 
 static void drop_vport(struct syncd *d, struct uuid id)
 {
@@ -37,13 +40,24 @@ static bool same(const struct local_vport *a, const struct local_vport *b)
 	       memcmp(a->value, b->value, a->nr) == 0;
 }
 
+static bool has_learned(const json_t *json)
+{
+	return json_array_size(json_object_get(json, "learned")) &&
+	       !streq(json_text(json, "type"), TYPE_HOST);
+}
+
 /* Takes a vport as dfwd reports it. Returns 0, -EBADMSG or -ENOMEM. */
 static int put_vport(struct syncd *d, json_t *json)
 {
 	struct local_vport next, *vport;
 	bool differs;
-	int r = local_vport_read(json, &next);
+	int r;
 
+	if (d->vports.are_unconfirmed && has_learned(json))
+		json_object_set_new(json, "unconfirmed", json_true());
+	else
+		json_object_del(json, "unconfirmed");
+	r = local_vport_read(json, &next);
 	if (r < 0)
 		return r;
 	vport = vports_get(&d->vports, next.id);
@@ -144,8 +158,32 @@ static void forget_removal(void *sync, const struct ledger *record)
 	sync_forget_removal(sync, record->vport, record->epoch);
 }
 
+/* Only dfwd gives a learned address up. Without it, one that fails over would stay ambiguous. */
+static void follow_dfwd(struct syncd *d)
+{
+	struct local_vports *vports = &d->vports;
+
+	if (datapath_silent(d) == vports->are_unconfirmed) {
+		vports->confirmation_ms = 0;
+		return;
+	}
+	if (!vports->confirmation_ms)
+		vports->confirmation_ms = d->loop.now_ms + CONFIRMATION_MS;
+	if (d->loop.now_ms < vports->confirmation_ms) {
+		loop_wake(&d->loop, vports->confirmation_ms);
+		return;
+	}
+	vports->confirmation_ms = 0;
+	vports->are_unconfirmed = !vports->are_unconfirmed;
+	for (size_t i = 0; i < vports->nr; i++)
+		if (has_learned(vports->list[i]->json) && put_vport(d, vports->list[i]->json) < 0)
+			log_error("vport %s: cannot publish it again", vports->list[i]->name);
+}
+
 void vports_turn(struct syncd *d)
 {
+	if (d->vports.known)
+		follow_dfwd(d);
 	if (!d->cluster.sync || !d->saved_registry.whole || d->recovery.pending ||
 	    d->loop.now_ms < d->vports.sweep_ms)
 		return;

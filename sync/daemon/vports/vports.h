@@ -29,8 +29,11 @@ struct local_vports {
 	struct local_vport **list; /* sorted by id */
 	size_t nr;
 	size_t capacity;
-	bool known;	  /* dfwd has sent the list since this start */
-	int64_t sweep_ms; /* when to drop the ledger's needless records of deleted vports */
+	bool known; /* dfwd has sent the list since this start */
+	/* dfwd is silent, so other hosts are told that nobody confirms the learned addresses. */
+	bool are_unconfirmed;
+	int64_t confirmation_ms; /* when that follows a change of dfwd's state; 0: there is none */
+	int64_t sweep_ms;	 /* when to drop the ledger's needless records of deleted vports */
 };
 
 /* Passes the saved ownership records and all vports to the cluster's state machine, at its
