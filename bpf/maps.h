@@ -92,6 +92,7 @@ DFW_INNER_ARRAY(rule_info_map, struct dfw_rule_info, 1, BPF_F_INNER_MAP);
 DFW_INNER_ARRAY(row_ref_map, struct dfw_row_ref, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 DFW_INNER_ARRAY(row_chunk_map, struct dfw_row_chunk, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 DFW_INNER_ARRAY(l4_class_map, struct dfw_l4_block, DFW_L4_BLOCKS, BPF_F_MMAPABLE);
+DFW_INNER_ARRAY(class_part_map, struct dfw_part_block, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 /* The trie of IPv4 prefixes. dfwd updates single entries in place, through mmap. */
 DFW_INNER_ARRAY(addr_prefix4_map, struct dfw_v4_node, 1, BPF_F_INNER_MAP | BPF_F_MMAPABLE);
 /* The address list. dfwd appends nodes and switches the root, through mmap. */
@@ -149,6 +150,7 @@ struct dfw_btf_types {
 	struct dfw_row_ref row_ref;
 	struct dfw_row_chunk row_chunk;
 	struct dfw_l4_block l4_block;
+	struct dfw_part_block part_block;
 	struct dfw_v4_node v4_node;
 	struct dfw_list_node list_node;
 	struct dfw_flow_key flow_key;
@@ -199,6 +201,7 @@ DFW_OUTER(addr_prefix4, struct addr_prefix4_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_prefix, struct addr_prefix_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_spaces, struct addr_spaces_map, DFW_MAX_TABLES);
 DFW_OUTER(l4_classes, struct l4_class_map, DFW_MAX_TABLES);
+DFW_OUTER(class_parts, struct class_part_map, DFW_MAX_TABLES);
 DFW_OUTER(addr_list, struct addr_list_map, 1);
 
 struct {

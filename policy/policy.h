@@ -480,6 +480,8 @@ struct rule;
 int rule_walk_peers(const struct policy *policy, const struct rule *rule,
 		    enum dfw_direction direction, const struct member_walk *walk);
 
+struct class_partition;
+
 /* The rule set of one direction, in the layout of <dfw/ruleset.h>. */
 struct compiled_ruleset {
 	/* complete except for header.tables, which the compiler leaves 0 */
@@ -490,6 +492,8 @@ struct compiled_ruleset {
 	struct dfw_row_chunk *chunks;
 	size_t nr_chunks;
 	size_t capacity_chunks; /* the map's size, including zeroed spare chunks */
+	/* those that header.partition refers to; NULL for its special values */
+	const struct class_partition *partitions[DFW_DIMENSIONS];
 	struct ruleset_rows *rows;
 };
 
@@ -528,7 +532,7 @@ struct closed_tiers {
 struct address_list;
 struct compiler;
 
-/* The tables, with spare capacity for changes of membership, see compiled_change_members(). */
+/* The tables, with spare capacity for changes in place, see compiled_change_vports(). */
 struct compiled {
 	/* the classes of single addresses; incremental changes do not update this array */
 	struct compiled_address *exact;
@@ -548,6 +552,10 @@ struct compiled {
 	size_t nr_v4_nodes;
 	size_t capacity_v4_nodes;
 	struct dfw_l4_block *l4; /* the classes of ports and protocols, in DFW_L4_BLOCKS blocks */
+	struct class_partition *partitions;
+	size_t nr_partitions;
+	uint32_t *class_parts; /* the parts of all partitions, in whole blocks */
+	size_t nr_class_parts;
 	uint32_t nr_address_classes;
 	uint32_t nr_l4_classes;
 	uint32_t nr_source_classes;
@@ -625,6 +633,7 @@ void compiled_free(struct compiled *compiled);
 struct row_change {
 	size_t ruleset;
 	uint32_t ref;
+	uint32_t slot; /* 1 + its slot in a bucket of exceptions; 0: it is in none */
 	uint32_t chunk;
 	uint32_t nr_chunks;
 };
@@ -668,12 +677,27 @@ struct v4_changes {
 	size_t first_new; /* nodes from here on are new and must be written first */
 };
 
+/* Consecutive entries of compiled.class_parts or of compiled.l4 that get one number. */
+struct entry_change {
+	uint32_t first;
+	uint32_t nr;
+	uint32_t value;
+};
+
+struct entry_changes {
+	struct entry_change *items; /* malloc'd */
+	size_t nr;
+	size_t capacity;
+};
+
 /* Changes to the tables. No entry may refer to data that is still missing, so they must be written
- * in this order: the chunks of `rows`, their references, `pairs`, the new nodes of `v4`, its
- * entries, `addresses`. A pair is an entry that combines an address's class in the policy with its
- * run-time groups. The contents of rows and nodes are in struct compiled. */
+ * in this order: `parts`, the chunks of `rows`, their references, `values`, `pairs`, the new nodes
+ * of `v4`, its entries, `addresses`. A pair is an entry that combines an address's class in the
+ * policy with its run-time groups. The contents of rows and nodes are in struct compiled. */
 struct compiled_changes {
+	struct entry_changes parts;
 	struct row_changes rows;
+	struct entry_changes values;
 	struct address_changes pairs;
 	struct v4_changes v4;
 	struct address_changes addresses;
@@ -689,18 +713,21 @@ void compiled_changes_free(struct compiled_changes *changes);
  * After an error the tables can only be freed: compile again.
  */
 
-/* Adds or removes members. Each is a separate change. Remove only members that are in the group. */
-int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
-			    size_t nr, bool in, struct compiled_changes *changes);
-
 /* Adds the entries that the tables will need once the change planned by address_list_plan() is
  * committed. This alone changes no verdict. */
 int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes);
 
 /* Finds the profile and the existing rule sets that suit each vport, without changing the tables or
- * fits[].vport. Returns 0, -ENOMEM, or -ENOTSUP if a vport needs a full compile. */
+ * fits[].vport. Returns 0, -ENOMEM, -ENOENT if a rule set is missing, see compiled_extend(), or
+ * -ENOTSUP if a vport needs a full compile. */
 int compiled_fit_vports(const struct compiled *compiled, const struct policy_vport *vports,
 			size_t nr, struct compiled_vport *fits);
+
+/* Appends to compiled->rulesets those that the `newcomers` lack, and divides the classes as their
+ * rules need. This alone changes no verdict. `present` are all vports, as the tables have them. */
+int compiled_extend(struct compiled *compiled, const struct policy_vport *newcomers, size_t nr,
+		    const struct policy_vport *present, size_t nr_present,
+		    struct compiled_changes *changes);
 
 /* Whether the child process that holds the compiler's state has ended. Incremental changes are then
  * impossible, and the caller must compile again. */

@@ -124,14 +124,14 @@ static __always_inline bool ruleset_has_pattern(__u32 ruleset, __u32 class, __u3
 
 	*key = ruleset;
 	header = bpf_map_lookup_elem(&rulesets, key);
-	if (!header || class >= header->nr_classes[DFW_DIM_REMOTE])
+	if (!header)
 		return false;
 	refs = bpf_map_lookup_elem(&row_refs, key);
 	if (!refs)
 		return false;
-	*key = header->base[DFW_DIM_REMOTE];
+	*key = row_index(refs, header, DFW_DIM_REMOTE, 0, key);
 	unknown = bpf_map_lookup_elem(refs, key);
-	*key += class;
+	*key = row_index(refs, header, DFW_DIM_REMOTE, class, key);
 	row = bpf_map_lookup_elem(refs, key);
 	return unknown && row && ((row[0] ^ unknown[0]) | (row[1] ^ unknown[1]));
 }

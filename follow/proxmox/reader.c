@@ -16,9 +16,7 @@
 #define ADDRESSES_NS (2 * SECOND_NS)
 #define RELOAD_NS    (10 * SECOND_NS) /* how long a reload of the network may take */
 #define EDITOR_MS    200	      /* debounce time for files that an editor is rewriting */
-/* Each NIC takes two of the datapath's rule sets, one per direction, and two more during a policy
- * update. An eighth of the capacity is left for the operator. */
-#define PVE_MAX_NICS (DFW_MAX_RULESETS / 4 * 7 / 8)
+#define PVE_MAX_NICS 2187	      /* the most NICs that a host has been tested with */
 /* The default limit on the guests of a resource pool. A limit is needed because even a guest that
  * is blocked for exceeding its quota takes a rule for each NIC. */
 #define POOL_GUESTS 1024

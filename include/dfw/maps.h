@@ -23,7 +23,7 @@
  *   rule_infos, row_refs, row_chunks
  *                     ARRAY_OF_MAPS [ruleset]
  *   rules             ARRAY struct dfw_rule_text: the active policy's rules, in their order
- *   addr_exact, addr_prefix4, addr_prefix, addr_spaces, l4_classes
+ *   addr_exact, addr_prefix4, addr_prefix, addr_spaces, l4_classes, class_parts
  *                     ARRAY_OF_MAPS [tables]
  *   addr_list         ARRAY_OF_MAPS [1] of ARRAY struct dfw_list_node
  *   overrides         LPM_TRIE struct dfw_override_key -> struct dfw_override
@@ -80,7 +80,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 29
+#define DFW_LAYOUT_VERSION 30
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * the previous build has this number; dfwd refuses other pins. */
@@ -89,7 +89,7 @@
 #define DFW_MAX_VPORTS	 10000
 #define DFW_NEAR_SLOTS	 65536
 #define DFW_BANKS	 2
-#define DFW_MAX_RULESETS 10000
+#define DFW_MAX_RULESETS 40000 /* for each vport, direction and bank */
 #define DFW_MAX_TABLES	 4
 #define DFW_EVENTS_BYTES (2U << 20)
 

@@ -22,12 +22,18 @@
  * A packet's rule is in the part `filed` of one of its rows, so only those spans are searched. A
  * rule that accepts most classes of each dimension is filed nowhere. Its span is always searched.
  *
- * tables (one index, three maps and two arrays, for all rule sets of the host):
+ * A rule set names few of a large policy's classes, so it need not refer to a row for each. In each
+ * dimension it has a row for each part of a *partition* of the classes, and a hash table of the
+ * classes whose row is not that of their part, the *exceptions*. Rule sets that name the same large
+ * sets share a partition. In a small dimension each class is a part of its own.
+ *
+ * tables (one index, for all rule sets of the host):
  *   addr_exact   dfw_addr          -> class    (hosts)
  *   addr_prefix4 see dfw_v4_node   -> class    (IPv4 prefixes)
  *   addr_prefix  dfw_prefix_key    -> class    (IPv6 prefixes; the longest)
  *   addr_spaces  dfw_space_key     -> class    (only with `spaces`: prefixes in one space)
  *   l4_classes   see DFW_L4_*      -> class
+ *   class_parts  partition + class -> part
  * A prefix's class includes the memberships of all enclosing prefixes. An address that is not found
  * has class 0, which is a member of nothing.
  *
@@ -38,7 +44,7 @@
  *
  * rule set (one index, three arrays):
  *   rule_info    [rule]            struct dfw_rule_info; [nr_rules] is the default
- *   row_refs     [base + class]    struct dfw_row_ref
+ *   row_refs     [base + part]     struct dfw_row_ref; then come the buckets of exceptions
  *   row_chunks   [part.chunk + n]  struct dfw_row_chunk
  *
  * A rule's slot is its index in its rule set.
@@ -109,13 +115,17 @@ enum dfw_dimension {
 #define DFW_DIM_UNUSED	0xffffffffU
 #define DFW_DIM_NOTHING 0xfffffffeU
 
+/* Special values of dfw_ruleset.partition. */
+#define DFW_PART_IS_CLASS 0xffffffffU
+#define DFW_ONE_PART	  0xfffffffeU
+
 /* The header of a rule set. `base` is the index in row_refs of each dimension's first row, or one
  * of the two values above. */
 struct dfw_ruleset {
 	__u32 nr_rules;
 	__u32 tables; /* index of the generation's tables */
 	__u32 base[DFW_DIMENSIONS];
-	__u32 nr_classes[DFW_DIMENSIONS]; /* rows per dimension; a higher class matches no rule */
+	__u32 nr_parts[DFW_DIMENSIONS]; /* a class of a higher part is an exception */
 	/* 1: dfwd could not rebuild the rule set, and corrects it through the map `overrides` */
 	__u8 overridden;
 	__u8 has_dormant; /* 1: some of its rules are `dormant` */
@@ -127,17 +137,42 @@ struct dfw_ruleset {
 	__u32 span_shift;
 	__u32 unfiled; /* bitmap of the spans that are always searched */
 	__u32 spaces;  /* 1: address lookups distinguish overlapping networks, see <dfw/space.h> */
+	__u32 partition[DFW_DIMENSIONS]; /* where it begins in class_parts, or a value above */
+	__u32 nr_buckets[DFW_DIMENSIONS];
 };
-DFW_ASSERT_SIZE(struct dfw_ruleset, 96);
+DFW_ASSERT_SIZE(struct dfw_ruleset, 144);
 
-/* Returns the number of a class's row. Unless a rule names foreign addresses, they share a row. */
-DFW_INLINE __u32 dfw_row_of_class(const struct dfw_ruleset *header, enum dfw_dimension dimension,
-				  __u32 class)
+#define DFW_BUCKET_SLOTS  4
+#define DFW_BUCKET_REFS	  (1 + DFW_BUCKET_SLOTS)
+#define DFW_BUCKET_PROBES 4
+
+/* A bucket of exceptions in row_refs: this element, and then the reference of each slot. Slots are
+ * taken in their order, and never freed. If a class's bucket is full, it goes to the next, but to
+ * one of DFW_BUCKET_PROBES at most. */
+struct dfw_row_bucket {
+	__u32 keys[DFW_BUCKET_SLOTS]; /* the class + 1; 0: the slot is free */
+};
+DFW_ASSERT_SIZE(struct dfw_row_bucket, sizeof(struct dfw_row_ref));
+
+/* Returns the index in row_refs of the bucket that a class tries in this probe. The dimension must
+ * have buckets. Classes are often consecutive, which Fibonacci hashing spreads evenly. */
+DFW_INLINE __u32 dfw_bucket_index(const struct dfw_ruleset *header, enum dfw_dimension dimension,
+				  __u32 class, __u32 probe)
 {
-	if (dimension == DFW_DIM_LOCAL_FOREIGN && header->nr_classes[dimension] == 1)
-		return 0;
-	return class;
+	const __u32 nr = header->nr_buckets[dimension], hash = class * 0x9e3779b1U;
+	const __u32 home = (__u32)((__u64)hash * nr >> 32);
+
+	return header->base[dimension] + header->nr_parts[dimension] +
+	       (home + probe) % nr * DFW_BUCKET_REFS;
 }
+
+#define DFW_PART_BLOCK 16
+
+/* An element of class_parts. Each partition begins with a block. */
+struct dfw_part_block {
+	__u32 parts[DFW_PART_BLOCK];
+};
+DFW_ASSERT_SIZE(struct dfw_part_block, 64);
 
 /* A cached decision for a combination of classes, in a two-way set-associative cache for each CPU.
  * A class keeps its meaning while the rule set keeps its serial, so no entry goes stale. */

@@ -88,11 +88,10 @@ static int twin_map(const struct dry_run *dry, const char *name)
 static bool is_only_read(const char *name)
 {
 	static const char *const names[] = {
-		"active",	  "secrets",	     "rulesets",    "staged_rulesets",
-		"configs",	  "rule_infos",	     "row_refs",    "row_chunks",
-		"addr_exact",	  "addr_prefix4",    "addr_prefix", "addr_spaces",
-		"addr_list",	  "l4_classes",	     "overrides",   "next_deadline",
-		"rule_deadlines", "member_deadlines"};
+		"active",      "secrets",	"rulesets",	  "staged_rulesets", "configs",
+		"rule_infos",  "row_refs",	"row_chunks",	  "addr_exact",	     "addr_prefix4",
+		"addr_prefix", "addr_spaces",	"addr_list",	  "l4_classes",	     "class_parts",
+		"overrides",   "next_deadline", "rule_deadlines", "member_deadlines"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (strcmp(name, names[i]) == 0)

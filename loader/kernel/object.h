@@ -68,6 +68,7 @@
 	X(addr_prefix)       \
 	X(addr_spaces)       \
 	X(addr_list)         \
+	X(class_parts)       \
 	X(l4_classes)
 
 /* The parameters for creating an inner map, from its template in bpf/maps.h. */

@@ -22,6 +22,7 @@
 #include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 #include "common/base/hash_table.h"
+#include "policy/compile/row_index.h"
 
 /* ---- Arrays ---------------------------------------------------------------------------------- */
 
@@ -154,6 +155,11 @@ static int make_filled(const struct object *object, const struct outer_map *oute
 	return TAKE_FD(map);
 }
 
+static size_t nr_part_blocks(const struct compiled *compiled)
+{
+	return compiled->nr_class_parts / DFW_PART_BLOCK;
+}
+
 int tables_make(const struct object *object, uint32_t index, const struct compiled *compiled,
 		struct outer_batch *batch)
 {
@@ -181,6 +187,11 @@ int tables_make(const struct object *object, uint32_t index, const struct compil
 		r = outer_batch_add(batch, object->l4_classes.fd, index,
 				    make_array(object, &object->l4_classes, "l4_classes",
 					       compiled->l4, DFW_L4_BLOCKS, DFW_L4_BLOCKS));
+	if (r == 0)
+		r = outer_batch_add(batch, object->class_parts.fd, index,
+				    make_array(object, &object->class_parts, "class_parts",
+					       compiled->class_parts, nr_part_blocks(compiled),
+					       nr_part_blocks(compiled)));
 	if (r < 0)
 		return fail_errno(r, "cannot make the tables of addresses and services");
 	return 0;
@@ -526,6 +537,8 @@ int tables_hash(const struct object *object, uint32_t index, const struct compil
 	if (r == 0)
 		r = hash_array(&object->addr_prefix4, index, like->nr_v4_nodes, hash);
 	if (r == 0)
+		r = hash_array(&object->class_parts, index, nr_part_blocks(like), hash);
+	if (r == 0)
 		r = hash_array(&object->l4_classes, index, DFW_L4_BLOCKS, &services);
 	if (r == 0)
 		*hash = hash_word(*hash, services);
@@ -545,6 +558,9 @@ uint64_t compiled_tables_hash(const struct compiled *compiled, uint64_t services
 	sum = hash_values(sum, compiled->v4_nodes,
 			  compiled->nr_v4_nodes * sizeof(*compiled->v4_nodes),
 			  compiled->capacity_v4_nodes);
+	sum = hash_values(sum, compiled->class_parts,
+			  compiled->nr_class_parts * sizeof(*compiled->class_parts),
+			  nr_part_blocks(compiled));
 	return hash_word(sum, services);
 }
 
@@ -593,6 +609,52 @@ int row_maps_open(const struct object *object, uint32_t index, struct row_maps *
 	return 0;
 }
 
+/* Stores 32-bit entries of an array. Packets read them meanwhile, and an update by system call may
+ * copy them byte by byte. */
+static int store_entries(int map, const struct entry_change *changes, size_t nr)
+{
+	size_t bytes = 0;
+	uint32_t *entries;
+
+	for (size_t i = 0; i < nr; i++)
+		bytes = MAX(bytes, ((size_t)changes[i].first + changes[i].nr) * sizeof(*entries));
+	entries = map_mmap(map, bytes);
+	if (!entries)
+		return -errno;
+	for (const struct entry_change *change = changes; change < changes + nr; change++)
+		for (uint32_t i = change->first; i < change->first + change->nr; i++)
+			__atomic_store_n(&entries[i], change->value, __ATOMIC_RELEASE);
+	munmap(entries, bytes);
+	return 0;
+}
+
+int entries_write(const struct outer_map *outer, uint32_t index,
+		  const struct entry_changes *changes)
+{
+	_cleanup_close_ int map = -1;
+
+	if (changes->nr == 0)
+		return 0;
+	map = map_open_inner(outer->fd, index);
+	if (map < 0)
+		return map;
+	return store_entries(map, changes->items, changes->nr);
+}
+
+/* Makes the reference of an exception visible. */
+static int key_write(int refs, const struct compiled_ruleset *ruleset,
+		     const struct row_change *change)
+{
+	const uint32_t bucket = change->ref - change->slot;
+	const struct entry_change key = {
+		.first = bucket * DFW_BUCKET_SLOTS + change->slot - 1,
+		.nr = 1,
+		.value = ruleset_bucket(ruleset, bucket).keys[change->slot - 1],
+	};
+
+	return store_entries(refs, &key, 1);
+}
+
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
 	      const struct row_change *change)
 {
@@ -600,9 +662,11 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
 
 	for (uint32_t i = change->chunk; i < change->chunk + change->nr_chunks && r == 0; i++)
 		r = map_put(maps->chunks, &i, &ruleset->chunks[i]);
-	if (r < 0)
-		return r;
-	return map_put(maps->refs, &change->ref, &ruleset->refs[change->ref]);
+	if (r == 0)
+		r = map_put(maps->refs, &change->ref, &ruleset->refs[change->ref]);
+	if (r == 0 && change->slot)
+		r = key_write(maps->refs, ruleset, change);
+	return r;
 }
 
 /* ---- Removal --------------------------------------------------------------------------------- */
@@ -657,6 +721,8 @@ static int collect_tables(const struct object *object, const bool *used, struct 
 			continue;
 		/* This map has a fixed size, so no smaller one can replace it. */
 		r = outer_batch_remove(batch, object->l4_classes.fd, i);
+		if (r == 0)
+			r = replace_unused(object, &object->class_parts, &i, 1, batch);
 		if (r == 0)
 			r = replace_unused(object, &object->addr_prefix4, &i, 1, batch);
 		if (r == 0)

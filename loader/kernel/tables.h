@@ -39,6 +39,10 @@ struct row_maps {
 
 void row_maps_close(struct row_maps *maps);
 
+/* The maps of so many of a compile's rule sets stay open, since before Linux 6.8 opening one waits
+ * for a grace period. Those of the largest hosts would exceed a process's limit on open files. */
+#define OPEN_RULESETS 4096
+
 /* Returns 1 if the kernel's rule set at `index` equals `ruleset` and uses `tables`, 0 if not. */
 int ruleset_equal(const struct object *object, uint32_t index,
 		  const struct compiled_ruleset *ruleset, uint32_t tables);
@@ -87,6 +91,10 @@ int row_maps_open(const struct object *object, uint32_t index, struct row_maps *
  * visible. */
 int row_write(const struct row_maps *maps, const struct compiled_ruleset *ruleset,
 	      const struct row_change *change);
+
+/* Writes entries of the inner map at `index` of class_parts or l4_classes. */
+int entries_write(const struct outer_map *outer, uint32_t index,
+		  const struct entry_changes *changes);
 
 /* Of a policy with more rules, the pin `rules` lists only those that the host has loaded. */
 #define RULE_TEXTS_ALL 10000

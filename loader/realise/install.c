@@ -183,8 +183,11 @@ static int install_rulesets(struct revision *revision, bool share)
 		return fail_errno(-ENOMEM, "cannot install the rule sets");
 	for (size_t i = 0; i < compiled->nr_rulesets; i++)
 		revision->maps[i] = (struct row_maps){-1, -1};
-	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++)
+	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++) {
 		r = install_ruleset(revision, &current, share, i);
+		if (i >= OPEN_RULESETS)
+			row_maps_close(&revision->maps[i]);
+	}
 	if (r == 0 && revision->renewed)
 		return object_grace_period(revision->realised->object);
 	return r;
@@ -204,6 +207,48 @@ int install_compiled(struct revision *revision)
 	if (shared < 0)
 		return shared;
 	return install_rulesets(revision, shared);
+}
+
+/* Installs the active tables' rule sets from `first` on, at indices that `use` has free. */
+static int install_added_rulesets(struct realised *realised, size_t first, struct index_use *use)
+{
+	_cleanup_outer_batch_ struct outer_batch batch = {};
+	struct live *live = &realised->live;
+	int r = 0;
+
+	for (size_t i = first; i < live->compiled->nr_rulesets && r == 0; i++) {
+		r = install_new_ruleset(realised, &live->compiled->rulesets[i], live->tables, use,
+					&batch, &live->rulesets[i], &live->maps[i]);
+		if (i >= OPEN_RULESETS)
+			row_maps_close(&live->maps[i]);
+	}
+	if (r < 0)
+		return r;
+	return outer_batch_put(&batch);
+}
+
+int install_extension(struct realised *realised, const struct policy_vport *newcomers, size_t nr)
+{
+	struct live *live = &realised->live;
+	const size_t first = live->compiled->nr_rulesets;
+	struct index_use use;
+	int r = install_find_use(realised, &use);
+
+	if (r == 0)
+		r = live_extend(live, realised->object, newcomers, nr);
+	if (r == 0)
+		r = install_added_rulesets(realised, first, &use);
+	if (r < 0) {
+		if (r == -ENOSPC)
+			realised->changes.no_space++;
+		live_forget(live);
+		return -ENOTSUP;
+	}
+	events_set_rules(realised->events, live->compiled);
+	if (policy_nr_rules(realised->policy) > RULE_TEXTS_ALL)
+		realised->listed = rule_texts_pin(realised->object, realised->policy,
+						  live->compiled, realised->revision.generation);
+	return 0;
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */

@@ -50,7 +50,6 @@ static void take_tables(struct live *live, struct revision *revision)
 	free(TAKE_PTR(compiled->prefixes));
 	free(TAKE_PTR(compiled->prefixes4));
 	free(TAKE_PTR(compiled->space_prefixes));
-	free(TAKE_PTR(compiled->l4));
 	compiled->nr_space_prefixes = 0;
 	compiled->nr_exact = compiled->nr_prefixes = compiled->nr_prefixes4 = 0;
 	*live = (struct live){
@@ -169,6 +168,8 @@ static int write_rows(struct live *live, const struct object *object,
 		r = row_maps_open(object, live->rulesets[change->ruleset], maps);
 		if (r == 0)
 			r = row_write(maps, &live->compiled->rulesets[change->ruleset], change);
+		if (change->ruleset >= OPEN_RULESETS)
+			row_maps_close(maps);
 	}
 	return r;
 }
@@ -301,8 +302,12 @@ static int write_changes(struct live *live, const struct object *object,
 			 const struct compiled_changes *changes)
 {
 	size_t done = 0;
-	int r = write_rows(live, object, &changes->rows);
+	int r = entries_write(&object->class_parts, live->tables, &changes->parts);
 
+	if (r == 0)
+		r = write_rows(live, object, &changes->rows);
+	if (r == 0)
+		r = entries_write(&object->l4_classes, live->tables, &changes->values);
 	/* New pairs of address classes are not undone after an error, since unused ones are
 	 * harmless. */
 	if (r == 0)
@@ -316,8 +321,10 @@ static int write_changes(struct live *live, const struct object *object,
 		undo_v4(live, &changes->v4);
 		return fail_errno(r, "cannot change the active tables");
 	}
-	live->touched |=
-		changes->rows.nr || changes->pairs.nr || changes->addresses.nr || changes->v4.nr;
+	if (changes->values.nr)
+		live->services = services_hash(live->compiled->l4);
+	live->touched |= changes->values.nr || changes->rows.nr || changes->pairs.nr ||
+			 changes->addresses.nr || changes->v4.nr;
 	live->changed_ns = monotonic_ns();
 	return 0;
 }
@@ -344,6 +351,35 @@ int live_follow_list(struct live *live, const struct object *object)
 		return -ENOTSUP;
 	return finish(live, object, &changes, compiled_follow_list(live->compiled, &changes),
 		      &changed);
+}
+
+/* Makes room for the rule sets from `first` on, which the kernel does not have yet. */
+static void add_ruleset_places(struct live *live, size_t first)
+{
+	const size_t nr = live->compiled->nr_rulesets;
+
+	live->rulesets = must_have(realloc(live->rulesets, (nr + 1) * sizeof(*live->rulesets)));
+	live->maps = must_have(realloc(live->maps, (nr + 1) * sizeof(*live->maps)));
+	for (size_t i = first; i < nr; i++)
+		live->maps[i] = (struct row_maps){-1, -1};
+}
+
+int live_extend(struct live *live, const struct object *object,
+		const struct policy_vport *newcomers, size_t nr)
+{
+	_cleanup_free_ struct policy_vport *present =
+		effective_vports_list(&live->effective_vports);
+	const size_t first = live->compiled->nr_rulesets;
+	struct compiled_changes changes;
+	bool changed;
+	int r;
+
+	if (!present)
+		return -ENOMEM;
+	r = compiled_extend(live->compiled, newcomers, nr, present, live->effective_vports.nr,
+			    &changes);
+	add_ruleset_places(live, first);
+	return finish(live, object, &changes, r, &changed);
 }
 
 int live_change_vports(struct live *live, const struct object *object,

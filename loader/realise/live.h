@@ -53,6 +53,11 @@ int live_find_ruleset(const struct live *live, const struct compiled_ruleset *ru
 int live_follow_list(struct live *live, const struct object *object);
 int live_change_vports(struct live *live, const struct object *object,
 		       struct resolution *resolution, bool *changed);
+/* Compiles the rule sets that these vports lack, and prepares the active tables for them. That
+ * changes no verdict. The caller installs the new rule sets, and enters them in `rulesets` and
+ * `maps`, or else calls live_forget(). Errors are as above. */
+int live_extend(struct live *live, const struct object *object,
+		const struct policy_vport *newcomers, size_t nr);
 
 /* Frees the entries of addresses that are in no group, once there are many or changes pause. */
 void live_tidy(struct live *live, const struct object *object);

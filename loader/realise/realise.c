@@ -263,6 +263,30 @@ enum scope {
 	SCOPE_COMPILE, /* all, with new tables */
 };
 
+/* Finds the rule sets of the revision's vports in the active tables, and adds missing ones if
+ * `may_extend`. Returns 0, -ENOMEM, or -ENOTSUP if they need a compile. */
+static int fit_rulesets(struct revision *revision, bool may_extend)
+{
+	struct realised *realised = revision->realised;
+	const struct policy_vport *vports = revision->resolution.now.vports;
+	const size_t nr = revision->resolution.specs.nr;
+	int r = compiled_fit_vports(realised->live.compiled, vports, nr, revision->fit);
+
+	/* While the other hosts' vports are unknown, the tables have an entry for all of them,
+	 * which is none of the effective vports. */
+	if (r == -ENOENT && may_extend && !realised->remote.unknown) {
+		/* No packet may still read the previous revision at an index that is free. */
+		if (realise_tidy(realised) < 0)
+			return -ENOTSUP;
+		r = install_extension(realised, vports, nr);
+		if (r == 0)
+			r = compiled_fit_vports(realised->live.compiled, vports, nr, revision->fit);
+	}
+	if (r == -ENOENT)
+		return -ENOTSUP;
+	return r;
+}
+
 /* Returns 0 if the vports fit the active tables, -ENOTSUP if not. */
 static int fit(struct revision *revision, enum scope scope)
 {
@@ -295,8 +319,7 @@ static int fit(struct revision *revision, enum scope scope)
 		return -ENOMEM;
 	for (size_t i = 0; i < resolution->specs.nr; i++)
 		revision->fit[i].vport = i;
-	r = compiled_fit_vports(live->compiled, resolution->now.vports, resolution->specs.nr,
-				revision->fit);
+	r = fit_rulesets(revision, scope == SCOPE_CHANGE);
 	if (r < 0)
 		return r;
 	revision->in_place = true;

@@ -13,7 +13,7 @@
 /*
  * A revision brings a policy and the list of vports into the kernel, in two steps:
  *
- *   - prepare compiles. It has no side effects, and reports all errors in the input.
+ *   - prepare compiles. It changes no verdict, and reports all errors in the input.
  *   - commit installs everything in the inactive bank, and flips the banks by one store into
  *     `active`. Then it adds the hits of replaced rules to rule_totals and updates the vports'
  *     pins.
@@ -23,8 +23,8 @@
  *
  * A change of vports mostly fits the active rule sets. Then the revision looks only at the vports
  * that the change concerns (libdfw/model/vports/effective_vports.h). It installs those of their
- * configs that differ, and changes the active tables in place (live.h). If that is impossible, it
- * compiles and installs.
+ * configs that differ, and changes the active tables in place (live.h). Rule sets that these lack
+ * are added to them while it is prepared. If that is impossible, it compiles and installs.
  *
  * realise_tidy() frees the previous bank's tables soon after the flip. Memory holds two revisions
  * only from the installation until then.

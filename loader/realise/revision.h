@@ -69,6 +69,9 @@ int install_new_ruleset(struct realised *realised, const struct compiled_ruleset
 			uint32_t *index, struct row_maps *maps);
 /* Creates the tables and rule sets, or reuses equal active ones. */
 int install_compiled(struct revision *revision);
+/* Adds to the active tables the rule sets that these vports lack. No vport uses them yet. Returns
+ * 0, or -ENOTSUP if the caller must compile. */
+int install_extension(struct realised *realised, const struct policy_vport *newcomers, size_t nr);
 /* Computes each vport's new state, and whether anything changes. */
 int install_fill(struct revision *revision);
 /* Adds a vport's rules to installed->config, and allocates installed->rules. `rulesets` has the

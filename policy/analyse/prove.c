@@ -315,10 +315,9 @@ static struct dfw_row_ref foreign_row(const struct prover *prover, const struct 
 static bool has_one_foreign_row(const struct prover *prover, const struct vport_rules *rules)
 {
 	const struct compiled *tables = prover->tables.items[rules->tables];
-	const struct dfw_ruleset *header =
-		&tables->rulesets[rules->compiled->ruleset[DFW_IN]].header;
 
-	return header->nr_classes[DFW_DIM_LOCAL_FOREIGN] <= 1;
+	return ruleset_has_one_row(&tables->rulesets[rules->compiled->ruleset[DFW_IN]],
+				   DFW_DIM_LOCAL_FOREIGN);
 }
 
 /* Whether fewer than two receivers with the same rules and selectors have come before this one. */

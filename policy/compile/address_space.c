@@ -381,21 +381,52 @@ static void derive_sets(struct address_space *space, struct address_class *class
 	}
 }
 
+/* Gives the class the sets in space->gained and space->lost. */
+static void store_sets(struct address_space *space, struct address_class *class)
+{
+	const size_t gained_bytes = class->nr_gained * sizeof(uint32_t);
+	const size_t lost_bytes = class->nr_lost * sizeof(uint32_t);
+
+	meter_add(space->meter, QUOTA_TABLE_BYTES, gained_bytes + lost_bytes);
+	class->sets = arena_alloc(&space->arena, gained_bytes + lost_bytes);
+	memcpy(class->sets, space->gained, gained_bytes);
+	memcpy(&class->sets[class->nr_gained], space->lost, lost_bytes);
+}
+
+/* Evaluates the derived sets for an existing class again, after its parent's. */
+static void derive_again(struct address_space *space, struct address_class *class)
+{
+	struct address_class draft = *class;
+	struct set_list inherited = {};
+
+	if (class->parent)
+		inherited = address_space_sets(space, class->parent->id);
+	meter_add(space->meter, QUOTA_COMPILE_STEPS, inherited.nr);
+	set_holds(space, inherited.items, inherited.nr, true);
+	set_holds(space, class->sets, class->nr_direct, true);
+	memcpy(space->gained, class->sets, class->nr_direct * sizeof(*class->sets));
+	draft.nr_gained = draft.nr_direct;
+	draft.nr_lost = 0;
+	derive_sets(space, &draft);
+	set_holds(space, inherited.items, inherited.nr, false);
+	set_holds(space, space->gained, draft.nr_gained, false);
+	/* The earlier derived sets have the same results, so equal counts mean equal sets. */
+	if (draft.nr_gained == class->nr_gained && draft.nr_lost == class->nr_lost)
+		return;
+	store_sets(space, &draft);
+	*class = draft;
+}
+
 /* Stores a new class, with the sets in space->gained and space->lost. */
 static struct address_class *add_class(struct address_space *space,
 				       const struct address_class *draft)
 {
-	const size_t gained_bytes = draft->nr_gained * sizeof(uint32_t);
-	const size_t lost_bytes = draft->nr_lost * sizeof(uint32_t);
-	struct address_class *class =
-		arena_alloc(&space->arena, sizeof(*class) + gained_bytes + lost_bytes);
+	struct address_class *class = arena_new(&space->arena, struct address_class, 1);
 
 	meter_add(space->meter, QUOTA_CLASSES, 1);
-	meter_add(space->meter, QUOTA_TABLE_BYTES, gained_bytes + lost_bytes);
 	*class = *draft;
 	class->id = (uint32_t)space->classes.nr;
-	memcpy(class->sets, space->gained, gained_bytes);
-	memcpy(&class->sets[class->nr_gained], space->lost, lost_bytes);
+	store_sets(space, class);
 	*list_push(&space->arena, &space->classes) = class;
 	return hash_table_add(&space->arena, &space->by_combination, &class->combination,
 			      sizeof(class->combination), class);
@@ -600,6 +631,26 @@ static int follow_copies(const struct address_space *space, struct address_node 
 
 /* ---- The space ------------------------------------------------------------------------------- */
 
+void address_space_add_sets(struct address_space *space, size_t nr_sets,
+			    const struct derived_sets *derived)
+{
+	const bool has_new_formulas = derived->nr > space->derived.nr;
+
+	if (nr_sets >= space->capacity_sets) {
+		const size_t capacity = MAX(nr_sets + 1, 2 * space->capacity_sets);
+
+		space->holds = arena_new(&space->arena, bool, capacity);
+		space->expanded = arena_new(&space->arena, uint32_t, capacity);
+		space->gained = arena_new(&space->arena, uint32_t, capacity);
+		space->lost = arena_new(&space->arena, uint32_t, capacity);
+		space->step = arena_new(&space->arena, uint32_t, capacity);
+		space->capacity_sets = capacity;
+	}
+	space->derived = *derived;
+	for (size_t i = 0; has_new_formulas && i < space->classes.nr; i++)
+		derive_again(space, space->classes.items[i]);
+}
+
 void address_space_init(struct address_space *space, size_t nr_sets,
 			const struct derived_sets *derived)
 {
@@ -608,13 +659,8 @@ void address_space_init(struct address_space *space, size_t nr_sets,
 		.max_classes = UINT32_MAX,
 		.max_exact = SIZE_MAX,
 		.max_prefixes = SIZE_MAX,
-		.derived = *derived,
 	};
-	space->holds = arena_new(&space->arena, bool, nr_sets + 1);
-	space->expanded = arena_new(&space->arena, uint32_t, nr_sets + 1);
-	space->gained = arena_new(&space->arena, uint32_t, nr_sets + 1);
-	space->lost = arena_new(&space->arena, uint32_t, nr_sets + 1);
-	space->step = arena_new(&space->arena, uint32_t, nr_sets + 1);
+	address_space_add_sets(space, nr_sets, derived);
 	/* Class 0 holds the addresses that are in no set. */
 	intern(space, NULL, NULL, 0);
 	layer_make(space, DFW_SPACE_ALL);

@@ -42,7 +42,7 @@ struct address_class {
 	uint32_t nr_gained;
 	/* how many sets the parent is in and this class is not; all of them are derived sets */
 	uint32_t nr_lost;
-	uint32_t sets[]; /* the sets gained relative to the parent, then the lost ones */
+	uint32_t *sets; /* the sets gained relative to the parent, then the lost ones */
 };
 
 struct set_list {
@@ -93,6 +93,7 @@ struct address_space {
 	LIST_OF(struct space_address) tombstones;
 	struct derived_sets derived;
 	/* Scratch arrays, each with an element for every set. */
+	size_t capacity_sets;
 	bool *holds; /* marks the sets of the class being computed; all false between uses */
 	uint32_t *expanded, *gained, *lost, *step;
 };
@@ -111,6 +112,10 @@ struct set_changes {
 /* Sets are numbered below `nr_sets`. The derived sets must last as long as the space. */
 void address_space_init(struct address_space *space, size_t nr_sets,
 			const struct derived_sets *derived);
+/* Makes room for more sets, which are empty unless they are derived. `derived` begins with the
+ * derived sets that the space has already. */
+void address_space_add_sets(struct address_space *space, size_t nr_sets,
+			    const struct derived_sets *derived);
 void address_space_free(struct address_space *space);
 
 /* Adds a prefix to a set, before address_space_classify(). Memberships are reference-counted. */

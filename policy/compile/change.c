@@ -14,33 +14,25 @@
 #include "common/base/addr.h"
 #include "policy/compile/compile_job.h"
 #include "policy/compile/peer_sets.h"
+#include "policy/compile/ruleset.h"
 #include "common/base/util.h"
-
-void compiled_changes_free(struct compiled_changes *changes)
-{
-	free(changes->rows.items);
-	free(changes->pairs.items);
-	free(changes->v4.items);
-	free(changes->addresses.items);
-	*changes = (struct compiled_changes){};
-}
 
 /* ---- Classes and sets ------------------------------------------------------------------------ */
 
-/* Builds the rule bitmaps of the new address classes, from class `first` on. */
-static int add_classes(struct compiled *compiled, size_t first, struct row_changes *changes)
+int table_change_add_classes(struct compiled *compiled, struct compiled_changes *changes)
 {
 	const struct address_space *space = &compiled->compiler->addresses;
 	uint64_t bits[DFW_MAX_CHUNKS * DFW_CHUNK_WORDS];
 	int r = 0;
 
-	for (size_t i = first; i < space->classes.nr && r == 0; i++) {
-		const struct set_list sets = address_space_sets(space, (uint32_t)i);
+	for (uint32_t i = compiled->nr_address_classes; i < space->classes.nr && r == 0; i++) {
+		const struct set_list sets = address_space_sets(space, i);
 
+		partitions_add_class(compiled->compiler, i, &sets, &changes->parts);
 		for (size_t j = 0; j < compiled->nr_rulesets && r == 0; j++) {
-			changes->ruleset = j;
-			r = ruleset_add_class(&compiled->rulesets[j], (uint32_t)i, &sets, bits,
-					      changes);
+			changes->rows.ruleset = j;
+			r = ruleset_add_class(&compiled->rulesets[j], i, &sets, bits,
+					      &changes->rows);
 		}
 	}
 	compiled->nr_address_classes = (uint32_t)space->classes.nr;
@@ -67,50 +59,37 @@ static bool is_v4_prefix(const struct dfw_addr *address, uint32_t bits)
 	return bits >= DFW_V4_PREFIX_BITS && bits < DFW_ADDR_BITS && addr_is_v4(address);
 }
 
-/* Lets one prefix join and leave sets. A packet looks up its two addresses one after the other, so
- * if several table entries change, it could see one old and one new entry. That matters only if
- * rules test both addresses against these sets; the result is then -ENOTSUP. */
-static int change_address_sets(struct compiled *compiled, uint64_t layer,
-			       const struct dfw_addr *address, uint32_t bits,
+/* Lets one prefix join and leave sets. */
+static int change_address_sets(struct compiler *compiler, const struct membership *of,
 			       const struct set_changes *sets, struct compiled_changes *changes)
 {
-	struct compiler *compiler = compiled->compiler;
-	size_t before = changes->addresses.nr + changes->v4.nr;
-	int r = address_space_change(&compiler->addresses, layer, address, bits, sets,
-				     &changes->addresses);
+	const struct policy_prefix *prefix = &of->prefix;
+	int r = address_space_change(&compiler->addresses, of->layer, &prefix->address,
+				     prefix->bits, sets, &changes->addresses);
 
-	if (r == 0 && !layer && is_v4_prefix(address, bits))
-		r = v4_tree_change(&compiler->v4, &compiler->addresses, address, bits, &changes->v4,
-				   &compiler->scratch);
+	if (r == 0 && !of->layer && is_v4_prefix(&prefix->address, prefix->bits))
+		r = v4_tree_change(&compiler->v4, &compiler->addresses, &prefix->address,
+				   prefix->bits, &changes->v4, &compiler->scratch);
 	show_v4_tree(compiler);
-	if (r == 0 && changes->addresses.nr + changes->v4.nr - before > 1 &&
-	    asked_at_both_ends(compiler, sets))
-		return -ENOTSUP;
-	if (r != 0)
-		return r;
-	return pair_prefix(compiler, layer, address, bits, &changes->pairs);
+	return r;
 }
 
-static int change_member(struct compiled *compiled, const struct policy_member *member, bool in,
-			 struct compiled_changes *changes)
+/* Like change_address_sets(), for sets that rules use. A packet looks up its two addresses one
+ * after the other, so if several table entries change, it could see one old and one new entry. That
+ * matters only if rules test both addresses against these sets; the result is then -ENOTSUP. */
+static int change_used_sets(struct compiler *compiler, const struct membership *of,
+			    const struct set_changes *sets, struct compiled_changes *changes)
 {
-	const struct compiled_group *group = &compiled->compiler->groups[member->group->index];
-	const struct set_list *sets = &group->sets;
-	const struct set_changes change = {
-		.join = sets->items,
-		.nr_join = in ? sets->nr : 0,
-		.leave = sets->items,
-		.nr_leave = in ? 0 : sets->nr,
-	};
-	uint64_t layer;
+	const size_t before = changes->addresses.nr + changes->v4.nr;
+	const int r = change_address_sets(compiler, of, sets, changes);
 
-	if (!group_is_tracked(compiled->compiler, member->group))
+	if (r != 0)
+		return r;
+	if (changes->addresses.nr + changes->v4.nr - before > 1 &&
+	    asked_at_both_ends(compiler, sets))
 		return -ENOTSUP;
-	if (!sets->nr || dfw_address_is_name(&member->address) ||
-	    !layer_of_space(compiled, member->space, &layer))
-		return 0;
-	return change_address_sets(compiled, layer, &member->address, member->prefix_bits, &change,
-				   changes);
+	return pair_prefix(compiler, of->layer, &of->prefix.address, of->prefix.bits,
+			   &changes->pairs);
 }
 
 size_t compiled_tombstones(const struct compiled *compiled)
@@ -164,7 +143,8 @@ struct vport_fit {
 	struct compiled_vport *fits; /* one for each of compiler->vports */
 };
 
-/* Finds the existing rule sets that have the vport's `entries`, or returns -ENOTSUP. */
+/* Finds the existing rule sets that have the vport's `entries`. Errors are those of
+ * compiled_fit_vports(). */
 static int fit_vport(struct compiler *compiler, size_t index, struct set_list *entries,
 		     struct compiled_vport *fit)
 {
@@ -180,7 +160,7 @@ static int fit_vport(struct compiler *compiler, size_t index, struct set_list *e
 							 (enum dfw_direction)direction, &query);
 
 		if (!list)
-			return -ENOTSUP;
+			return -ENOENT;
 		fit->ruleset[direction] = list->index;
 	}
 	memset(fit->tier_blocks, 0, sizeof(fit->tier_blocks));
@@ -249,18 +229,6 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 
 /* ---- Vports: their addresses ----------------------------------------------------------------- */
 
-/* One vport's address or prefix in one set. */
-struct membership {
-	uint64_t layer;
-	struct policy_prefix prefix;
-	uint32_t set;
-	int times; /* +1 for a membership of the new vports, -1 for one of the old */
-};
-
-struct memberships {
-	LIST_OF(struct membership);
-};
-
 /* Lists the memberships of one vport's addresses in these sets, in one address space. */
 static void list_in_layer(struct arena *scratch, const struct policy_vport *vport,
 			  const struct set_list *sets, uint64_t layer, int times,
@@ -280,7 +248,7 @@ static void list_in_layer(struct arena *scratch, const struct policy_vport *vpor
 	}
 }
 
-/* Compare add_vports() in compile.c. Returns 0 or -ENOTSUP. */
+/* Compare add_vports() in set_members.c. Returns 0 or -ENOTSUP. */
 static int list_memberships(struct compiler *compiler, const struct policy_vport *vport, int times,
 			    struct memberships *list)
 {
@@ -353,11 +321,40 @@ static struct set_changes sum_up_prefix(struct arena *arena, const struct member
 
 /* Moves each address from its old sets to its new ones in one step, even if it changes its vport.
  * Returns -ENOTSUP if an enclosing prefix changes too, since that would take two steps. */
-static int change_vports(struct compiled *compiled, const struct vports_change *vports,
-			 struct compiled_changes *changes)
+int table_change_memberships(struct compiled *compiled, struct memberships *list, bool is_neutral,
+			     struct compiled_changes *changes)
 {
 	struct compiler *compiler = compiled->compiler;
 	const struct membership *last = NULL;
+	int r = 0;
+
+	if (list->nr)
+		qsort(list->items, list->nr, sizeof(*list->items), by_prefix_and_set);
+	for (size_t next = 0; next < list->nr && r == 0;) {
+		const struct membership *first = &list->items[next];
+		const struct policy_prefix *prefix = &first->prefix;
+		const struct set_changes sets = sum_up_prefix(&compiler->scratch, list, &next);
+
+		if (is_neutral) {
+			r = change_address_sets(compiler, first, &sets, changes);
+			continue;
+		}
+		if (sets.nr_join + sets.nr_leave == 0 || dfw_address_is_name(&prefix->address))
+			continue;
+		if (last && last->layer == first->layer &&
+		    prefix_has(&last->prefix.address, last->prefix.bits, &prefix->address))
+			return -ENOTSUP;
+		if (prefix->bits < DFW_ADDR_BITS)
+			last = first;
+		r = change_used_sets(compiler, first, &sets, changes);
+	}
+	return r;
+}
+
+int table_change_vports(struct compiled *compiled, const struct vports_change *vports,
+			struct compiled_changes *changes)
+{
+	struct compiler *compiler = compiled->compiler;
 	struct memberships list = {};
 	int r = 0;
 
@@ -369,87 +366,7 @@ static int change_vports(struct compiled *compiled, const struct vports_change *
 		r = list_memberships(compiler, &vports->before[i], -1, &list);
 	for (size_t i = 0; i < vports->nr_after && r == 0; i++)
 		r = list_memberships(compiler, &vports->after[i], 1, &list);
-	if (list.nr)
-		qsort(list.items, list.nr, sizeof(*list.items), by_prefix_and_set);
-	for (size_t next = 0; next < list.nr && r == 0;) {
-		const struct membership *first = &list.items[next];
-		const struct policy_prefix *prefix = &first->prefix;
-		const struct set_changes sets = sum_up_prefix(&compiler->scratch, &list, &next);
-
-		if (sets.nr_join + sets.nr_leave == 0 || dfw_address_is_name(&prefix->address))
-			continue;
-		if (last && last->layer == first->layer &&
-		    prefix_has(&last->prefix.address, last->prefix.bits, &prefix->address))
-			return -ENOTSUP;
-		if (prefix->bits < DFW_ADDR_BITS)
-			last = first;
-		r = change_address_sets(compiled, first->layer, &prefix->address, prefix->bits,
-					&sets, changes);
-	}
-	return r;
-}
-
-/* ---- Changing -------------------------------------------------------------------------------- */
-
-static int make_table_change(void *data)
-{
-	const struct table_change *change = data;
-	struct compiled *compiled = change->compiled;
-	struct compiled_changes *changes = change->changes;
-	struct compiler *compiler = compiled->compiler;
-	const size_t nr_classes = compiler->addresses.classes.nr;
-	int r;
-
-	*changes = (struct compiled_changes){.v4.first_new = compiler->v4.nr};
-	r = address_space_purge(&compiler->addresses, change->max_purged, &changes->addresses);
-	if (r == 0 && change->vports)
-		r = change_vports(compiled, change->vports, changes);
-	for (size_t i = 0; i < change->nr_members && r == 0; i++) {
-		r = change_member(compiled, &change->members[i], change->in, changes);
-		arena_free(&compiler->scratch);
-	}
-	if (r == 0 && change->list)
-		r = pair_planned(compiler, &changes->pairs);
-	arena_free(&compiler->scratch);
 	if (r < 0)
 		return r;
-	return add_classes(compiled, nr_classes, &changes->rows);
-}
-
-int table_change_run(struct table_change *change)
-{
-	if (change->compiled->remote)
-		return change->compiled->remote->change(change);
-	return arena_try(make_table_change, change);
-}
-
-int compiled_change_members(struct compiled *compiled, const struct policy_member *members,
-			    size_t nr, bool in, struct compiled_changes *changes)
-{
-	struct table_change change = {compiled, changes, .members = members, .nr_members = nr,
-				      .in = in};
-
-	return table_change_run(&change);
-}
-
-int compiled_follow_list(struct compiled *compiled, struct compiled_changes *changes)
-{
-	struct table_change change = {compiled, changes, .list = true};
-
-	return table_change_run(&change);
-}
-
-int compiled_purge(struct compiled *compiled, size_t max, struct compiled_changes *changes)
-{
-	struct table_change change = {compiled, changes, .max_purged = max};
-
-	return table_change_run(&change);
-}
-
-int compiled_change_vports(struct compiled *compiled, const struct vports_change *vports,
-			   struct compiled_changes *changes)
-{
-	struct table_change change = {compiled, changes, .vports = vports};
-
-	return table_change_run(&change);
+	return table_change_memberships(compiled, &list, false, changes);
 }

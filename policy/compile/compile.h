@@ -2,8 +2,8 @@
 #ifndef POLICY_COMPILE_H
 #define POLICY_COMPILE_H
 
-/* The compiler's internal state. compile.c translates each vport's list of rules into conditions on
- * sets, ruleset.c builds the bitmaps, and change.c updates them later.
+/* The compiler's internal state. compile.c lists the steps that build the tables. change.c and
+ * extend.c update them later.
  *
  * A set is a numbered collection of addresses or ports that rules refer to. Values that are in the
  * same sets form a class. A row is the bitmap of the rules that match one class in one dimension (a
@@ -14,7 +14,6 @@
 #include "policy/address_list.h"
 #include "policy/language/model.h"
 #include "policy/policy.h"
-#include "policy/compile/rows.h"
 #include "policy/compile/shares.h"
 #include "common/base/hash_table.h"
 #include "policy/compile/v4_tree.h"
@@ -36,6 +35,9 @@ enum value_dimension {
 struct address_match {
 	bool known; /* the sets below have been built */
 	bool any;
+	/* A local end names all addresses of both families, so it needs no sets in `in`. They would
+	 * divide every class, as when a VM is quarantined. */
+	bool everything;
 	struct set_list in;
 	struct set_list out;
 };
@@ -83,6 +85,8 @@ struct rule_list {
 	struct address_match *foreign;
 	/* for each entry with `same` or `different`, the condition on the remote address */
 	struct address_match *remote;
+	struct set_list
+		*sets; /* for each dimension, those that the rules use, in ascending order */
 };
 
 /* Whether the vports at the rule's local end stand for every address, not only for their own. A VM
@@ -108,6 +112,15 @@ struct set_uses {
 void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 		   struct arena *scratch);
 
+/* The numbers of one dimension's classes and sets. */
+struct class_counts {
+	uint32_t nr;
+	uint32_t capacity; /* the most classes that changes in place can lead to */
+	uint32_t nr_sets;
+	const uint32_t *nr_in_set; /* by set: how many classes it has */
+};
+
+/* The indexes from which rule sets are built. They are in the scratch arena. */
 struct classes {
 	struct meter *meter;
 	const struct address_space *addresses;
@@ -116,45 +129,11 @@ struct classes {
 	/* For each address class, its children. A class's parent is the class of the enclosing
 	 * prefix where it first appeared. */
 	struct set_uses children;
-	uint32_t *nr_in_set;	     /* by address set: how many classes it has */
-	uint32_t capacity_addresses; /* the maximum number of address classes */
-	uint32_t nr_address_sets;
-	bool spaces; /* the tables distinguish address spaces */
+	bool *is_listed; /* by address class; scratch, and all false between uses */
+	const struct value_sets *value_sets;
 	struct value_classes values[VALUE_DIMENSIONS];
-	uint32_t nr_value_sets[VALUE_DIMENSIONS];
+	struct class_counts counts[DFW_DIMENSIONS];
 };
-
-/* The data needed to build the rule bitmap (row) of a new address class. */
-struct address_rows {
-	bool kept; /* the rule set has a row for each class in this dimension */
-	struct set_uses in;
-	struct set_uses out;
-	uint64_t *base; /* the rules that accept every class, exclusions aside */
-};
-
-struct ruleset_rows {
-	struct arena arena;
-	struct rows rows;
-	/* for each dimension, a bitmap of the rules that are indexed under it because it is their
-	 * most selective one */
-	uint64_t *filed[DFW_DIMENSIONS];
-	struct address_rows dimensions[DFW_DIM_L4];
-};
-
-void ruleset_rows_free(struct ruleset_rows *rows);
-
-/* Returns about how many bytes the rule set will need to refer to the row of each class. */
-uint64_t ruleset_class_bytes(const struct rule_match *matches, const struct classes *classes,
-			     const struct rule_list *list);
-/* The caller owns the contents of *ruleset, also after out_of_memory(), and frees `scratch`. */
-void ruleset_build(const struct policy *policy, const struct rule_match *matches,
-		   const struct classes *classes, const struct rule_list *list,
-		   struct compiled_ruleset *ruleset, struct arena *scratch);
-
-/* Builds the rows of a new class and records them in *changes. `bits` is scratch for one row.
- * Returns 0, or -ENOSPC if the chunks do not fit. */
-int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const struct set_list *sets,
-		      uint64_t *bits, struct row_changes *changes);
 
 /* The set of addresses that one operand selects. */
 struct address_set {
@@ -214,8 +193,8 @@ struct compiler {
 	struct arena scratch;	       /* freed after the compile, and after each change */
 	struct arena ruleset_scratch;  /* freed after each rule set */
 	struct vport_bitmaps vport_index;
-	struct rule_match *matches; /* the conditions of each active rule, in evaluation order */
-	const struct rule **rules;  /* the active rules, in the same order as `matches` */
+	const struct rule **rules;   /* the active rules, in evaluation order */
+	struct rule_match **matches; /* the conditions of each; NULL if no new list has the rule */
 	size_t nr_rules;
 	LIST_OF(struct rule_list *) lists; /* the distinct rule lists, which vports share */
 	struct hash_table list_by_entries;
@@ -236,7 +215,10 @@ struct compiler {
 	struct value_sets values[VALUE_DIMENSIONS];
 	struct address_space addresses;
 	struct v4_tree v4;
+	uint32_t nr_value_classes[VALUE_DIMENSIONS];
+	uint32_t capacity_classes[DFW_DIMENSIONS];
 	struct classes classes;
+	LIST_OF(struct partition *) class_partitions; /* indexed like out->partitions */
 	struct compiled *out;
 };
 
@@ -261,6 +243,32 @@ static inline const struct operand_list *operands_of(const struct rule *rule, en
 	return &rule->to;
 }
 
+/* ---- compile.c and attempts.c ---------------------------------------------------------------- */
+
+/* Runs the compiler once, on a copy of `plan`, in which only the inputs are set. *meter receives
+ * the resources that the run has used, also after an error. */
+int compiler_run(const struct compiler *plan, struct compiled **compiled, struct meter *meter);
+/* Drops the pointers to the caller's data, and frees the scratch memory. */
+void compiler_release_inputs(struct compiler *compiler);
+bool policy_has_tenants(const struct policy *policy);
+/* Lets the meter abort a run that exceeds a limit on the sum of all tenants, or no run. */
+void compiler_set_limits(struct compiler *compiler, bool is_limited);
+
+/* ---- rule_lists.c ---------------------------------------------------------------------------- */
+
+/* Gives each vport of this host its lists. */
+void rule_lists_build(struct compiler *compiler);
+/* Does so later for these of compiler->vports. Missing lists are appended to compiler->lists. */
+void rule_lists_add(struct compiler *compiler, struct compiled_vport *vports, size_t nr);
+/* Calls note_tenant_tier() for all tiers and vports of this host. */
+void rule_lists_note_tenants(struct compiler *compiler);
+/* Records that a tenant's tier applies to the vport. Call it in the order of the tiers. */
+void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
+/* Prepares to test operands against one vport. The result is valid until the next call. */
+struct vport_query compiler_query_vport(struct compiler *compiler,
+					const struct policy_vport *vport);
+/* Whether the operand is a group that makes end_is_mixed() true. */
+bool operand_is_mixed(const struct compiler *compiler, const struct operand *operand);
 /* Whether the operand names addresses directly, rather than through vports. */
 bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
 /* Whether a rule's `from` or `to` has a group with exceptions that involves both addresses and
@@ -277,6 +285,12 @@ struct set_list *compile_list_entries(struct compiler *compiler,
  * scratch arena, to the hash key of that list. */
 struct rule_list *find_list(struct compiler *compiler, struct set_list *entries,
 			    enum dfw_direction direction, const struct vport_query *query);
+
+/* ---- rule_conditions.c and set_members.c ----------------------------------------------------- */
+
+/* Builds the conditions and the sets of the rules in the lists from `first` on. */
+void rule_conditions_build(struct compiler *compiler, size_t first);
+
 /* Returns the number of the set with this key, and adds `set` if there is none. Records whether it
  * is used for local or remote addresses. */
 static inline uint32_t compile_keyed_set(struct compiler *compiler, const void *key, size_t bytes,
@@ -284,15 +298,59 @@ static inline uint32_t compile_keyed_set(struct compiler *compiler, const void *
 {
 	uint32_t id;
 
-	if (hash_table_number(&compiler->scratch, &compiler->address_set_by_key, key, bytes, &id))
+	if (hash_table_number(&compiler->arena, &compiler->address_set_by_key, key, bytes, &id))
 		*list_push(&compiler->arena, &compiler->address_sets) = *set;
 	compiler->address_sets.items[id].remote |= set->remote;
 	compiler->address_sets.items[id].local |= set->local;
 	return id;
 }
 
-/* Records that a tenant's tier applies to the vport. Call it in the order of the tiers. */
-void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
+/* One address or prefix in one set. */
+struct membership {
+	uint64_t layer;
+	struct policy_prefix prefix;
+	uint32_t set;
+	int times; /* +1 for a membership that begins, -1 for one that ends */
+};
+
+struct memberships {
+	LIST_OF(struct membership);
+};
+
+/* Finds the members of the address sets from `first` on. They are added to *listed, in the scratch
+ * arena, or to compiler->addresses if that is NULL. */
+void set_members_add(struct compiler *compiler, uint32_t first, struct memberships *listed);
+
+/* ---- classes.c ------------------------------------------------------------------------------- */
+
+/* Derives the classes from the sets, lists them in the tables, and calls classes_index(). */
+void classes_build(struct compiler *compiler);
+/* Completes compiler->classes, whose `values` must be there. */
+void classes_index(struct compiler *compiler);
+/* Makes the compiled tables point to the current tree of IPv4 prefixes. */
+void show_v4_tree(struct compiler *compiler);
+/* Returns the classes that are in one of the sets. A class that has lost a derived set of its
+ * parent may be among them. */
+struct set_list classes_of_address_sets(struct arena *arena, const struct classes *classes,
+					const struct set_list *sets);
+
+/* A range of a set of values begins or ends. */
+struct set_edge {
+	uint32_t step;	   /* an index of value_classes.steps */
+	uint32_t position; /* of the set, in the list that was given */
+	bool begins;
+};
+
+struct set_edges {
+	LIST_OF(struct set_edge);
+};
+
+/* Returns the edges of these sets of values, sorted by step. */
+struct set_edges classes_value_edges(struct arena *arena, const struct classes *classes,
+				     enum dfw_dimension dimension, const struct set_list *sets);
+
+/* ---- pairs.c --------------------------------------------------------------------------------- */
+
 /* Sets `listed` for the groups that have members in the address list. */
 void groups_note_list(struct compiler *compiler);
 /* Whether the group can gain members without a full compile. Its first address changes which vports
@@ -301,16 +359,14 @@ bool group_is_tracked(const struct compiler *compiler, const struct group *group
 /* An address that was added to groups at run time has one class in the policy's tables and one in
  * compiler->list. These functions add a table entry for each such pair of classes: for all
  * addresses, for those in a changed prefix, and for those of the list's planned change. Errors are
- * those of compiled_change_members(). */
-void pair_all(struct compiler *compiler);
+ * those of compiled_change_vports(). `changes` is NULL during a full compile. */
+int pair_all(struct compiler *compiler, struct address_changes *changes);
 int pair_prefix(struct compiler *compiler, uint64_t layer, const struct dfw_addr *address,
 		uint32_t bits, struct address_changes *changes);
 int pair_planned(struct compiler *compiler, struct address_changes *changes);
 /* Returns the most ranges of the list within one prefix that are examined one by one. A prefix with
  * more is assumed to contain every class of the list. */
 size_t pair_scan_limit(const struct address_list *list);
-/* Makes the compiled tables point to the current tree of IPv4 prefixes. */
-void show_v4_tree(struct compiler *compiler);
 
 /* Charges the meter for what the parser has built for the measured rules, groups and services. */
 void quota_charge_model(struct compiler *compiler);
@@ -335,8 +391,8 @@ const char *vport_excess(struct compiler *compiler, const struct compiled_vport 
 int compile_check_vport_limits(struct compiler *compiler);
 int compile_check_field_limit(struct compiler *compiler);
 
-/* Each rule set has a row for every class on the host, so memory grows with the classes of all
- * tenants times the number of rule sets. This struct tracks the limit on that memory while a
+/* At worst a rule set has a row for every class on the host, so memory can grow with the classes of
+ * all tenants times the number of rule sets. This struct tracks the limit on that memory while a
  * compile is repeated with more and more tiers closed. */
 struct class_limit {
 	uint64_t nr_classes; /* in the last run */
@@ -351,22 +407,33 @@ int compile_check_class_limit(struct compiler *compiler);
 /* Closes the tiers with the most classes. Returns false if the tenants are not the cause. */
 bool close_for_classes(const struct compiler *plan);
 
-/* ---- change.c -------------------------------------------------------------------------------- */
+/* ---- table_change.c, change.c and extend.c ----------------------------------------------------
+ * */
 
-/* A request to change the tables: group members come or go, vports change, unused entries are
- * purged, or the list of run-time addresses is about to change. */
+/* A request to change the tables: vports change, rule sets are added, unused entries are purged, or
+ * the list of run-time addresses is about to change. */
 struct table_change {
 	struct compiled *compiled;
 	struct compiled_changes *changes;
-	const struct policy_member *members;
-	size_t nr_members;
-	bool in;
-	const struct vports_change *vports;
+	struct vports_change vports;
+	/* Add rule sets for vports.after, instead of changing them. vports.before are all. */
+	bool extends;
 	size_t max_purged;
 	bool list;
 };
 
-/* Makes the change. Returns as compiled_change_members(). */
+/* Makes the change. Returns as compiled_change_vports(). */
 int table_change_run(struct table_change *change);
+/* Lets the addresses join and leave their sets, and sorts the list. If `is_neutral`, no rule set
+ * uses these sets yet. Returns as table_change_run(). */
+int table_change_memberships(struct compiled *compiled, struct memberships *list, bool is_neutral,
+			     struct compiled_changes *changes);
+/* Gives all rule sets the rows of the address classes that have come since this was last called.
+ * Returns 0 or -ENOSPC. */
+int table_change_add_classes(struct compiled *compiled, struct compiled_changes *changes);
+/* The parts of table_change_run() for vports that change, and for change->extends. */
+int table_change_vports(struct compiled *compiled, const struct vports_change *vports,
+			struct compiled_changes *changes);
+int table_change_extend(const struct table_change *change);
 
 #endif

@@ -80,16 +80,27 @@ static void take_policy_prefixes(struct excerpt *excerpt, const struct policy *p
 		take_tier(excerpt, *tier);
 }
 
-static void take_vports_and_members(struct excerpt *excerpt, const struct compile_input *input)
+static void take_vports(struct excerpt *excerpt, const struct policy_vport *vports, size_t nr)
 {
-	for (size_t n = 0; n < input->nr_vports; n++) {
-		const struct policy_vport *vport = &input->vports[n];
+	for (size_t n = 0; n < nr; n++) {
+		const struct policy_vport *vport = &vports[n];
 
 		for (size_t i = 0; i < vport->nr_addresses; i++)
 			take_prefix(excerpt, &vport->addresses[i], DFW_ADDR_BITS);
 		for (size_t i = 0; i < vport->nr_prefixes; i++)
 			take_prefix(excerpt, &vport->prefixes[i].address, vport->prefixes[i].bits);
 	}
+}
+
+/* Takes the ranges that pair_all() reads for this input. */
+static void take_input(struct excerpt *excerpt, const struct address_list *list,
+		       const struct compile_input *input)
+{
+	if (!list->nr_classes)
+		return;
+	excerpt->per_prefix = pair_scan_limit(list) + 1;
+	take_policy_prefixes(excerpt, input->policy);
+	take_vports(excerpt, input->vports, input->nr_vports);
 	for (size_t i = 0; i < input->nr_members; i++)
 		take_prefix(excerpt, &input->members[i].address, input->members[i].prefix_bits);
 }
@@ -127,46 +138,52 @@ static void decode_excerpt(struct codec *codec)
 
 /* ---- Requests after a compile ---------------------------------------------------------------- */
 
-/* Encodes or decodes a result of 0, -ENOSPC or -ENOTSUP, and returns whether it is 0. */
+/* Encodes or decodes a result of 0, -ENOSPC, -ENOENT or -ENOTSUP, and returns whether it is 0. */
 static bool code_status(struct codec *codec, int *r)
 {
 	if (*r == -ENOMEM)
 		out_of_memory();
 	codec_plain(codec, *r);
-	codec_require(codec, *r == 0 || *r == -ENOSPC || *r == -ENOTSUP);
+	codec_require(codec, *r == 0 || *r == -ENOSPC || *r == -ENOENT || *r == -ENOTSUP);
 	return *r == 0;
 }
 
 struct change_job {
 	struct table_change change;
-	struct compile_input before; /* the old vports */
-	struct compile_input after;  /* the new vports, and the members */
+	size_t nr_rulesets; /* before the change */
 	size_t nr_tombstones;
 	int r;
 };
 
-static void code_change(struct codec *codec, struct change_job *job)
+static void code_change(struct codec *codec, struct table_change *change)
 {
-	codec_vports(codec, &job->before.vports, &job->before.nr_vports);
-	codec_vports_and_members(codec, &job->after);
-	codec_bool(codec, job->change.in);
-	codec_number(codec, job->change.max_purged, SIZE_MAX);
-	codec_bool(codec, job->change.list);
+	codec_vports(codec, &change->vports.before, &change->vports.nr_before);
+	codec_vports(codec, &change->vports.after, &change->vports.nr_after);
+	codec_bool(codec, change->extends);
+	codec_number(codec, change->max_purged, SIZE_MAX);
+	codec_bool(codec, change->list);
 }
 
 /* Encodes a request for an incremental change. A changed prefix affects all table entries within
  * it, and only the child knows where those are. So the request carries every range of the address
- * list that lies in such a prefix. */
+ * list that lies in such a prefix. New rule sets need the same ranges as a compile. */
 static void encode_change_request(struct codec *codec, void *data)
 {
 	struct change_job *job = data;
-	const struct address_list *list = job->change.compiled->remote->list;
+	const struct vports_change *vports = &job->change.vports;
+	const struct remote_compiler *remote = job->change.compiled->remote;
+	const struct address_list *list = remote->list;
 	struct excerpt excerpt = {.all = &list->now, .per_prefix = SIZE_MAX};
 
-	code_change(codec, job);
-	if (list->nr_classes) {
-		take_vports_and_members(&excerpt, &job->before);
-		take_vports_and_members(&excerpt, &job->after);
+	code_change(codec, &job->change);
+	if (job->change.extends) {
+		take_input(&excerpt, list,
+			   &(struct compile_input){remote->policy, vports->before,
+						   vports->nr_before, remote->members,
+						   remote->nr_members});
+	} else if (list->nr_classes) {
+		take_vports(&excerpt, vports->before, vports->nr_before);
+		take_vports(&excerpt, vports->after, vports->nr_after);
 	}
 	encode_excerpt(codec, list, &excerpt);
 }
@@ -178,22 +195,17 @@ static void code_change_reply(struct codec *codec, void *data)
 	if (!code_status(codec, &job->r))
 		return;
 	codec_number(codec, job->nr_tombstones, SIZE_MAX);
-	codec_table_changes(codec, job->change.compiled, job->change.changes);
+	codec_table_changes(codec, job->change.compiled, job->change.changes, job->nr_rulesets);
 }
 
 static bool serve_change(struct codec *request, struct codec *reply)
 {
 	struct compiled_changes changes;
-	struct vports_change vports;
-	struct change_job job = {.change = {own_tables, &changes, .vports = &vports},
-				 .after.policy = own_tables->compiler->policy};
+	struct change_job job = {.change = {own_tables, &changes},
+				 .nr_rulesets = own_tables->nr_rulesets};
 
-	code_change(request, &job);
+	code_change(request, &job.change);
 	decode_excerpt(request);
-	vports = (struct vports_change){job.before.vports, job.before.nr_vports, job.after.vports,
-					job.after.nr_vports};
-	job.change.members = job.after.members;
-	job.change.nr_members = job.after.nr_members;
 	job.r = table_change_run(&job.change);
 	job.nr_tombstones = compiled_tombstones(own_tables);
 	code_change_reply(reply, &job);
@@ -203,20 +215,13 @@ static bool serve_change(struct codec *request, struct codec *reply)
 
 static int remote_change(struct table_change *change)
 {
-	static const struct vports_change no_vports;
-	const struct vports_change *vports = change->vports ? change->vports : &no_vports;
 	struct remote_compiler *remote = change->compiled->remote;
-	const size_t nr_items = vports->nr_before + vports->nr_after + change->nr_members +
+	const size_t nr_items = change->vports.nr_before + change->vports.nr_after +
 				remote->list->next.nr + remote->list->successor.nr;
-	struct change_job job = {
-		.change = *change,
-		.before = {.vports = vports->before, .nr_vports = vports->nr_before},
-		.after = {remote->policy, vports->after, vports->nr_after, change->members,
-			  change->nr_members},
-	};
+	struct change_job job = {.change = *change, .nr_rulesets = change->compiled->nr_rulesets};
 	const struct sandbox_request request = {serve_change, encode_change_request,
 						code_change_reply, &job,
-						.brief = nr_items <= FEW_ITEMS};
+						.brief = nr_items <= FEW_ITEMS && !change->extends};
 
 	*change->changes = (struct compiled_changes){};
 	if (sandbox_call(remote->sandbox, &request) < 0)
@@ -334,8 +339,7 @@ static int remote_each_address(const struct compiled *compiled, address_space_vi
 
 static void remote_compiler_free(struct compiled *compiled)
 {
-	for (size_t i = 0; i < compiled->nr_rulesets; i++)
-		free(compiled->rulesets[i].chunks);
+	free(compiled->remote->members);
 	free((void *)compiled->v4_nodes);
 	sandbox_release(compiled->remote->sandbox);
 	free(compiled->remote);
@@ -346,15 +350,18 @@ static void remote_compiler_free(struct compiled *compiled)
 static void encode_compile_request(struct codec *codec, void *data)
 {
 	struct compile_job *job = data;
-	struct excerpt excerpt = {.all = &job->list->now,
-				  .per_prefix = pair_scan_limit(job->list) + 1};
+	struct excerpt excerpt = {.all = &job->list->now};
 
 	codec_compile_input(codec, &job->input, false);
-	if (job->list->nr_classes) {
-		take_policy_prefixes(&excerpt, job->input.policy);
-		take_vports_and_members(&excerpt, &job->input);
-	}
+	take_input(&excerpt, job->list, &job->input);
 	encode_excerpt(codec, job->list, &excerpt);
+}
+
+static void keep_members(struct remote_compiler *remote, const struct compile_input *input)
+{
+	remote->members = must_have(calloc(input->nr_members + 1, sizeof(*remote->members)));
+	for (size_t i = 0; i < input->nr_members; i++)
+		remote->members[remote->nr_members++] = input->members[i];
 }
 
 void compile_job_code_reply(struct codec *codec, void *data)
@@ -375,6 +382,8 @@ void compile_job_code_reply(struct codec *codec, void *data)
 			.each_address = remote_each_address,
 			.release = remote_compiler_free,
 		};
+	if (codec->decoding)
+		keep_members(job->compiled->remote, &job->input);
 	codec_tables(codec, job->compiled, &job->input);
 }
 

@@ -13,6 +13,8 @@ struct remote_compiler {
 	struct sandbox *sandbox;
 	const struct policy *policy;
 	const struct address_list *list;
+	struct policy_member *members; /* a copy of the input; malloc'd */
+	size_t nr_members;
 	size_t nr_tombstones;
 
 	/* These replace table_change_run(), compiled_fit_vports() and compiled_each_address(). They

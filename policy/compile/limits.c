@@ -10,7 +10,7 @@
  */
 #include <errno.h>
 
-#include "policy/compile/compile.h"
+#include "policy/compile/partitions.h"
 #include "policy/language/parser.h"
 #include "policy/language/wildcards.h"
 #include "common/base/util.h"
@@ -270,11 +270,11 @@ static bool has_too_many_fields(struct compiler *compiler, const struct tier *te
 	struct value_sets sets = {};
 
 	for (size_t i = 0; i < compiler->nr_rules; i++) {
-		const struct rule_match *match = &compiler->matches[i];
-		const struct tier *tier = match->rule->tier;
-		const uint32_t set = match->values[VALUES_FIELDS];
+		const struct rule_match *match = compiler->matches[i];
+		const struct tier *tier = compiler->rules[i]->tier;
+		const uint32_t set = match ? match->values[VALUES_FIELDS] : ANY_SET;
 
-		if (!match->values_known || set == ANY_SET || taken[set])
+		if (set == ANY_SET || taken[set])
 			continue;
 		if (tier == tenant || (!tenant && !tier_is_tenant(tier))) {
 			taken[set] = true;
@@ -320,12 +320,11 @@ int compile_check_class_limit(struct compiler *compiler)
 {
 	struct compiled *out = compiler->out;
 	struct class_limit *limit = compiler->class_limit;
-	uint64_t bytes = 0;
+	uint64_t bytes;
 
 	if (!limit)
 		return 0;
-	list_for_each (list, &compiler->lists)
-		bytes += ruleset_class_bytes(compiler->matches, &compiler->classes, *list);
+	bytes = partitions_class_bytes(compiler, 0) + out->nr_class_parts * sizeof(uint32_t);
 	out->class_bytes = bytes;
 	if (bytes <= MAX_CLASS_BYTES)
 		return 0;

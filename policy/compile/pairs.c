@@ -254,12 +254,13 @@ static int pair_between(struct pairing *pairing, list_address first, list_addres
 	return r;
 }
 
-void pair_all(struct compiler *compiler)
+int pair_all(struct compiler *compiler, struct address_changes *changes)
 {
-	/* This cannot fail: the tables have no size limit yet, and groups_note_list() has
-	 * registered all groups of the list. */
-	if (compiler->list->nr_classes)
-		pair_between(&(struct pairing){.compiler = compiler}, 0, LIST_LAST_ADDRESS);
+	struct pairing pairing = {.compiler = compiler, .changes = changes};
+
+	if (!compiler->list->nr_classes)
+		return 0;
+	return pair_between(&pairing, 0, LIST_LAST_ADDRESS);
 }
 
 int pair_planned(struct compiler *compiler, struct address_changes *changes)

@@ -14,9 +14,9 @@
 struct peer_part {
 	const char *text; /* from comparison_text() */
 	struct compared_values values;
-	size_t nr_values; /* more than the number of tags if one has several */
-	struct set_list vports;
-	uint32_t *set; /* NULL until a rule list needs it */
+	size_t nr_values;	/* more than the number of tags if one has several */
+	struct set_list vports; /* valid only while compiling */
+	uint32_t *set;		/* NULL until a rule list needs it */
 };
 
 struct peer_parts {
@@ -26,14 +26,16 @@ struct peer_parts {
 struct peer_partition {
 	const struct rule *rule; /* one of those that share it */
 	const struct operand_list *operands;
-	struct hash_table set_by_text;
 	LIST_OF(struct compared_values) locals; /* the values of the rule lists that use it */
-
-	/* The rest is valid only while compiling. */
+	bool has_irregular_local;
 	struct peer_parts all;
+	struct hash_table part_by_text;
 	/* the parts with one value of each tag, by the text of their values for `same` */
 	struct hash_table regular;
 	struct peer_parts irregular; /* those with a missing value, or with several of one tag */
+
+	/* The rest is valid only while compiling. */
+	bool is_filled;			    /* the parts have their vports */
 	struct hash_table matching_by_text; /* the results of peer_sets_matching() */
 };
 
@@ -92,30 +94,48 @@ static size_t count_values(const struct rule *rule, const struct compared_values
 }
 
 /* Returns the regular parts that have these values for `same`. */
-static struct peer_parts *regular_parts(struct arena *scratch, struct peer_partition *partition,
+static struct peer_parts *regular_parts(struct compiler *compiler, struct peer_partition *partition,
 					const struct compared_values *values)
 {
-	const char *text = comparison_text(scratch, values, partition->rule->same.nr);
+	const char *text = comparison_text(&compiler->scratch, values, partition->rule->same.nr);
+	struct peer_parts *parts = hash_table_find_name(&partition->regular, text);
+	struct arena *arena = &compiler->arena;
 
-	return hash_table_add_name(scratch, &partition->regular, text,
-				   arena_new(scratch, struct peer_parts, 1));
+	if (parts)
+		return parts;
+	return hash_table_add_name(arena, &partition->regular, arena_strdup(arena, text),
+				   arena_new(arena, struct peer_parts, 1));
 }
 
-static struct peer_part *add_peer_part(struct compiler *compiler, struct peer_partition *partition,
-				       const struct compared_values *values, const char *text)
+/* Copies the values, since the vports do not outlive the compile. */
+static struct compared_values copy_values(struct arena *arena, const struct rule *rule,
+					  struct compared_values values)
 {
-	struct arena *scratch = &compiler->scratch;
-	struct peer_part *part = arena_new(scratch, struct peer_part, 1);
-	struct peer_parts *index = &partition->irregular;
+	for (size_t i = 0; values.is_complete && i < rule_nr_compared(rule); i++)
+		values.of[i] = arena_strdup(arena, values.of[i]);
+	return values;
+}
 
+/* Finds or creates the part with these values, whose text is `text`. */
+static struct peer_part *part_of_values(struct compiler *compiler, struct peer_partition *partition,
+					const struct compared_values *values, const char *text)
+{
+	struct peer_part *part = hash_table_find_name(&partition->part_by_text, text);
+	struct peer_parts *index = &partition->irregular;
+	struct arena *arena = &compiler->arena;
+
+	if (part)
+		return part;
 	meter_add(&compiler->meter, QUOTA_TABLE_BYTES, sizeof(*part));
-	*part = (struct peer_part){text, *values,
+	part = arena_new(arena, struct peer_part, 1);
+	*part = (struct peer_part){arena_strdup(arena, text),
+				   copy_values(arena, partition->rule, *values),
 				   .nr_values = count_values(partition->rule, values)};
 	if (part->nr_values == rule_nr_compared(partition->rule))
-		index = regular_parts(scratch, partition, values);
-	*list_push(scratch, index) = part;
-	*list_push(scratch, &partition->all) = part;
-	return part;
+		index = regular_parts(compiler, partition, values);
+	*list_push(arena, index) = part;
+	*list_push(arena, &partition->all) = part;
+	return hash_table_add_name(arena, &partition->part_by_text, part->text, part);
 }
 
 static void fill_partition(struct compiler *compiler, struct peer_partition *partition)
@@ -126,8 +146,8 @@ static void fill_partition(struct compiler *compiler, struct peer_partition *par
 	const size_t nr = compiler->nr_vports, nr_keys = rule_nr_compared(rule);
 	struct arena *scratch = &compiler->scratch;
 	const uint64_t *visible = selected;
-	struct hash_table by_text = {};
 
+	partition->is_filled = true;
 	if (tier_is_delegated(rule->tier))
 		visible = vport_bitmap_of_tier(&compiler->vport_index, rule->tier);
 	for (size_t i = 0; (i = next_set_bit(selected, i, nr)) < nr; i++) {
@@ -142,11 +162,7 @@ static void fill_partition(struct compiler *compiler, struct peer_partition *par
 			continue;
 		text = comparison_text(scratch, &values, nr_keys);
 		meter_add(&compiler->meter, QUOTA_TABLE_BYTES, strlen(text) + sizeof(uint32_t));
-		part = hash_table_find_name(&by_text, text);
-		if (!part)
-			part = hash_table_add_name(
-				scratch, &by_text, text,
-				add_peer_part(compiler, partition, &values, text));
+		part = part_of_values(compiler, partition, &values, text);
 		*list_push(scratch, &part->vports) = (uint32_t)i;
 	}
 }
@@ -158,27 +174,41 @@ struct peer_partition *peer_sets_partition(struct compiler *compiler, const stru
 				     .from = *operands_of(rule, end),
 				     .same = rule->same,
 				     .different = rule->different};
-	struct arena *scratch = &compiler->scratch;
+	struct arena *scratch = &compiler->scratch, *arena = &compiler->arena;
 	const char *key = model_rule_text(scratch, &essence);
 	struct peer_partition *partition;
 
 	if (tier_is_delegated(rule->tier))
 		key = arena_printf(scratch, "%s: %s", rule->tier->name, key);
 	partition = hash_table_find_name(&compiler->partition_by_key, key);
-	if (partition)
-		return partition;
-	partition = arena_new(&compiler->arena, struct peer_partition, 1);
-	partition->rule = rule;
-	partition->operands = operands_of(rule, end);
-	fill_partition(compiler, partition);
-	*list_push(&compiler->arena, &compiler->partitions) = partition;
-	return hash_table_add_name(scratch, &compiler->partition_by_key, key, partition);
+	if (!partition) {
+		partition = arena_new(arena, struct peer_partition, 1);
+		partition->rule = rule;
+		partition->operands = operands_of(rule, end);
+		*list_push(arena, &compiler->partitions) = partition;
+		hash_table_add_name(arena, &compiler->partition_by_key, arena_strdup(arena, key),
+				    partition);
+	}
+	if (!partition->is_filled)
+		fill_partition(compiler, partition);
+	return partition;
+}
+
+void peer_sets_release_vports(struct compiler *compiler)
+{
+	list_for_each (partition, &compiler->partitions) {
+		if (!(*partition)->is_filled)
+			continue;
+		list_for_each (part, &(*partition)->all)
+			(*part)->vports = (struct set_list){};
+		(*partition)->matching_by_text = (struct hash_table){};
+		(*partition)->is_filled = false;
+	}
 }
 
 /* ---- Sets ------------------------------------------------------------------------------------ */
 
-static uint32_t set_of_part(struct compiler *compiler, struct peer_partition *partition,
-			    struct peer_part *part)
+static uint32_t set_of_part(struct compiler *compiler, struct peer_part *part)
 {
 	const struct address_set set = {.peers = &part->vports, .remote = true};
 	const uintptr_t key[] = {0, (uintptr_t)part};
@@ -188,8 +218,6 @@ static uint32_t set_of_part(struct compiler *compiler, struct peer_partition *pa
 		return *part->set;
 	part->set = arena_new(arena, uint32_t, 1);
 	*part->set = compile_keyed_set(compiler, key, sizeof(key), &set);
-	hash_table_add_name(arena, &partition->set_by_text, arena_strdup(arena, part->text),
-			    part->set);
 	return *part->set;
 }
 
@@ -203,18 +231,8 @@ static void add_matching_parts(struct compiler *compiler, struct peer_partition 
 		meter_add(&compiler->meter, QUOTA_COMPILE_STEPS,
 			  STEPS_PER_VALUE * (1 + nr_own * (*part)->nr_values));
 		if (comparison_holds(partition->rule, own, &(*part)->values))
-			*list_push(&compiler->scratch, sets) =
-				set_of_part(compiler, partition, *part);
+			*list_push(&compiler->scratch, sets) = set_of_part(compiler, *part);
 	}
-}
-
-/* Copies the values, since the vports do not outlive the compile. */
-static void remember_local(struct arena *arena, struct peer_partition *partition,
-			   struct compared_values values)
-{
-	for (size_t i = 0; values.is_complete && i < rule_nr_compared(partition->rule); i++)
-		values.of[i] = arena_strdup(arena, values.of[i]);
-	*list_push(arena, &partition->locals) = values;
 }
 
 struct set_list peer_sets_matching(struct compiler *compiler, struct peer_partition *partition,
@@ -231,15 +249,22 @@ struct set_list peer_sets_matching(struct compiler *compiler, struct peer_partit
 		return *sets;
 	sets = arena_new(scratch, struct set_list, 1);
 	if (count_values(rule, &own) == rule_nr_compared(rule)) {
-		add_matching_parts(compiler, partition, regular_parts(scratch, partition, &own),
+		/* The first peer with these values then needs no compile. No earlier list may match
+		 * the new part, since it would lack its set. */
+		if (!rule->different.nr && !partition->has_irregular_local && !compiler->measures &&
+		    !compiler->policy->options.fixed)
+			part_of_values(compiler, partition, &own, text);
+		add_matching_parts(compiler, partition, regular_parts(compiler, partition, &own),
 				   &own, sets);
 		add_matching_parts(compiler, partition, &partition->irregular, &own, sets);
 	} else {
+		/* With a missing value, only a denial matches anything. */
+		partition->has_irregular_local |= own.is_complete || rule_denies(rule);
 		add_matching_parts(compiler, partition, &partition->all, &own, sets);
 	}
 	meter_add(&compiler->meter, QUOTA_TABLE_BYTES,
 		  sizeof(own) + sets->nr * sizeof(*sets->items));
-	remember_local(&compiler->arena, partition, own);
+	*list_push(&compiler->arena, &partition->locals) = copy_values(&compiler->arena, rule, own);
 	hash_table_add_name(scratch, &partition->matching_by_text, text, sets);
 	return *sets;
 }
@@ -263,16 +288,16 @@ int peer_sets_of_vport(struct compiler *compiler, const struct vport_query *quer
 	list_for_each (partition, &compiler->partitions) {
 		const struct rule *rule = (*partition)->rule;
 		struct compared_values values;
-		const uint32_t *set;
+		const struct peer_part *part;
 
 		if (query->vport->ambiguous || !vport_meant_by_list(query, (*partition)->operands))
 			continue;
 		values = comparison_peer_values(rule, query->vport);
-		set = hash_table_find_name(
-			&(*partition)->set_by_text,
+		part = hash_table_find_name(
+			&(*partition)->part_by_text,
 			comparison_text(scratch, &values, rule_nr_compared(rule)));
-		if (set)
-			*list_push(scratch, sets) = *set;
+		if (part && part->set)
+			*list_push(scratch, sets) = *part->set;
 		else if (matches_some_list(*partition, &values))
 			return -ENOTSUP;
 	}

@@ -21,6 +21,8 @@ struct peer_partition *peer_sets_partition(struct compiler *compiler, const stru
 /* Returns the sets of the peers that match at this vport. Callers share the list's items. */
 struct set_list peer_sets_matching(struct compiler *compiler, struct peer_partition *partition,
 				   const struct policy_vport *local);
+/* Forgets which of compiler->vports are in each part, before the scratch memory is freed. */
+void peer_sets_release_vports(struct compiler *compiler);
 
 /* For a change in place: adds to `sets`, in the scratch arena, those that the vport is in. Returns
  * 0, or -ENOTSUP if a rule list matches the vport, but has no set for its values. */

@@ -38,12 +38,15 @@ static void resize_rows(struct rows *rows, size_t capacity)
 	rows->capacity = capacity;
 }
 
-void rows_close(struct rows *rows)
+void rows_close(struct rows *rows, bool has_spare)
 {
 	size_t least = rows->nr_chunks + rows->nr_chunks / 8 +
 		       ((size_t)SPARE_ROWS * 2 * rows->nr_spans << rows->span_shift);
 
-	resize_rows(rows, least < COARSE_CAPACITY ? least : round_up(least));
+	if (has_spare)
+		resize_rows(rows, least < COARSE_CAPACITY ? least : round_up(least));
+	else
+		resize_rows(rows, rows->nr_chunks);
 	memset(&rows->chunks[rows->nr_chunks], 0,
 	       (rows->capacity - rows->nr_chunks) * sizeof(*rows->chunks));
 	rows->closed = true;
@@ -75,7 +78,7 @@ static uint32_t *find_part_slot(const struct rows *rows, uint64_t hash, const st
 
 static void grow_rows(struct rows *rows)
 {
-	rows->nr_slots = rows->nr_slots ? 4 * rows->nr_slots : 256;
+	rows->nr_slots = rows->nr_slots ? 4 * rows->nr_slots : 64;
 	rows->slots = arena_new(rows->arena, uint32_t, rows->nr_slots);
 	for (uint32_t i = 0; i < rows->known.nr; i++)
 		*find_part_slot(rows, rows->known.items[i].hash, NULL) = i + 1;

@@ -35,8 +35,8 @@ struct rows {
 /* Initializes the storage for bitmaps of `nr_rules` rules. */
 void rows_open(struct rows *rows, size_t nr_rules, struct arena *arena);
 
-/* Fixes the capacity, with zeroed chunks to spare for the rows of classes to come. */
-void rows_close(struct rows *rows);
+/* Fixes the capacity, and with `has_spare` adds zeroed chunks for the rows of classes to come. */
+void rows_close(struct rows *rows, bool has_spare);
 
 static inline size_t rows_span_words(const struct rows *rows)
 {

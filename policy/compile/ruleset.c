@@ -8,25 +8,38 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include <dfw/midstream.h>
-
-#include "common/base/addr.h"
-#include "policy/compile/compile.h"
-#include "policy/compile/table_digest.h"
-#include "policy/language/traffic.h"
+#include "policy/compile/row_layout.h"
 #include "policy/compile/rows.h"
+#include "policy/compile/ruleset.h"
+#include "policy/compile/table_digest.h"
 #include "common/base/sorted.h"
 #include "common/base/util.h"
-#include "policy/compile/vport_bitmaps.h"
-#include "policy/followed.h"
+
+/* What the row of a class is built from. */
+struct dimension_terms {
+	struct set_list sets; /* those that the rules use, in ascending order */
+	/* The rules that accept and that exclude each set. `set` is its position in `sets`. */
+	struct set_uses in;
+	struct set_uses out;
+	uint64_t *base; /* the rules that accept every class, exclusions aside */
+};
+
+/* What a rule set keeps for the rows of new classes. */
+struct ruleset_rows {
+	struct arena arena;
+	struct rows rows;
+	/* for each dimension, a bitmap of the rules that are indexed under it because it is their
+	 * most selective one */
+	uint64_t *filed[DFW_DIMENSIONS];
+	struct dimension_terms dimensions[DFW_DIM_L4];
+};
 
 struct builder {
+	struct compiler *compiler;
 	struct arena *arena; /* freed after the build */
-	const struct rule_match *matches;
 	const struct classes *classes;
 	const struct rule_list *list;
 	struct ruleset_rows *rows; /* kept after the build */
-	uint64_t *base;		   /* the rules that accept every class of the dimension */
 	uint64_t *bits;		   /* the row being made */
 	const uint64_t *filed;	   /* the rules that use the dimension as their search index */
 	struct compiled_ruleset *out;
@@ -34,7 +47,7 @@ struct builder {
 
 static const struct rule_match *match_of(const struct builder *builder, size_t rule)
 {
-	return &builder->matches[builder->list->entries[rule] >> ENTRY_SHIFT];
+	return builder->compiler->matches[builder->list->entries[rule] >> ENTRY_SHIFT];
 }
 
 static size_t row_words(const struct ruleset_rows *rows)
@@ -57,34 +70,6 @@ static void charge_bytes(const struct builder *builder, size_t bytes)
 	meter_add(builder->classes->meter, QUOTA_TABLE_BYTES, bytes);
 }
 
-/* ---- Which rules use a set ------------------------------------------------------------------- */
-
-void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
-		   struct arena *scratch)
-{
-	struct set_use *sorted = arena_new(arena, struct set_use, uses->nr + 1);
-	uint32_t *begin = arena_new(scratch, uint32_t, nr_sets + 2);
-
-	if (uses->nr > UINT32_MAX)
-		out_of_memory();
-	for (size_t i = 0; i < uses->nr; i++)
-		begin[uses->items[i].set + 2]++;
-	for (uint32_t set = 0; set < nr_sets; set++)
-		begin[set + 2] += begin[set + 1];
-	/* begin[set + 1] is the write cursor of its set, and ends as the start of the next set. */
-	for (size_t i = 0; i < uses->nr; i++)
-		sorted[begin[uses->items[i].set + 1]++] = uses->items[i];
-	*uses = (struct set_uses){.items = sorted, .nr = uses->nr, .begin = begin};
-}
-
-/* Returns the first use of the set or of a later one. The uses are sorted. */
-static const struct set_use *first_use(const struct set_uses *uses, uint32_t set)
-{
-	if (uses->begin)
-		return &uses->items[uses->begin[set]];
-	return &uses->items[LOWER_BOUND(i, 0, uses->nr, uses->items[i].set < set)];
-}
-
 /* ---- Dimensions ------------------------------------------------------------------------------ */
 
 /* Stores a rule bitmap. This cannot fail, since the storage grows until rows_close(). */
@@ -98,20 +83,6 @@ static struct dfw_row_ref add_row(struct builder *builder, const uint64_t *bits)
 	charge_steps(builder, row_words(builder->rows));
 	charge_bytes(builder, (rows->nr_chunks - nr_before) * sizeof(*rows->chunks));
 	return ref;
-}
-
-/* Allocates the dimension's array of row references, one for each of `nr` classes. */
-static struct dfw_row_ref *open_dimension(struct builder *builder, enum dfw_dimension dimension,
-					  size_t nr)
-{
-	struct compiled_ruleset *out = builder->out;
-
-	charge_bytes(builder, nr * sizeof(*out->refs));
-	out->refs = must_have(realloc(out->refs, (out->nr_refs + nr) * sizeof(*out->refs)));
-	out->header.nr_classes[dimension] = (uint32_t)nr;
-	out->header.base[dimension] = (uint32_t)out->nr_refs;
-	out->nr_refs += nr;
-	return &out->refs[out->header.base[dimension]];
 }
 
 /* A rule's condition on the addresses of one dimension. */
@@ -146,20 +117,90 @@ static struct address_term address_term(const struct builder *builder, size_t ru
 		own = true;
 	return (struct address_term){
 		.match = &match->local[in ? END_TO : END_FROM],
-		.all = own && entry & ENTRY_OWN,
+		.all = match->local[in ? END_TO : END_FROM].everything ||
+		       (own && entry & ENTRY_OWN),
 		.nothing = own && entry & ENTRY_NOT,
 	};
 }
 
-/* ---- Addresses ------------------------------------------------------------------------------- */
-
-/* Sets or clears in `bits` the rules that use the set. `bitmaps` is NULL, or from index_uses().
- * Returns the number of steps. */
-static size_t mark_rules(const struct ruleset_rows *rows, const struct set_uses *uses,
-			 uint64_t *const *bitmaps, uint32_t set, bool in, uint64_t *bits)
+/* Own and foreign local addresses differ only if a rule selects or excludes the vport itself. */
+static bool same_local_rows(const struct rule_list *list)
 {
-	const struct set_use *use = first_use(uses, set), *end = first_use(uses, set + 1);
-	const uint64_t *bitmap = bitmaps ? bitmaps[set] : NULL;
+	uint32_t flags = 0;
+
+	for (size_t i = 0; i < list->nr; i++)
+		flags |= list->entries[i] & (ENTRY_OWN | ENTRY_NOT);
+	return list->no_addresses || flags == 0;
+}
+
+static void append_sets(struct arena *arena, struct set_list *to, const struct set_list *sets)
+{
+	list_for_each (set, sets)
+		*list_push(arena, to) = *set;
+}
+
+/* Lists the sets of the dimension, each as often as rules use it. */
+static struct set_list all_used_sets(const struct builder *builder, enum dfw_dimension dimension)
+{
+	struct set_list sets = {};
+
+	if (dimension == DFW_DIM_LOCAL_FOREIGN && same_local_rows(builder->list))
+		return sets;
+	for (size_t rule = 0; rule < builder->list->nr; rule++) {
+		struct address_term term;
+
+		if (dimension >= DFW_DIM_L4) {
+			const uint32_t set =
+				match_of(builder, rule)->values[dimension - DFW_DIM_L4];
+
+			if (set != ANY_SET)
+				*list_push(builder->arena, &sets) = set;
+			continue;
+		}
+		term = address_term(builder, rule, dimension);
+		if (term.nothing)
+			continue;
+		if (!term.all)
+			append_sets(builder->arena, &sets, &term.match->in);
+		append_sets(builder->arena, &sets, &term.match->out);
+	}
+	return sets;
+}
+
+void ruleset_list_sets(struct compiler *compiler, struct rule_list *list)
+{
+	const struct builder builder = {compiler, &compiler->ruleset_scratch, .list = list};
+
+	list->sets = arena_new(&compiler->scratch, struct set_list, DFW_DIMENSIONS);
+	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {
+		struct set_list all = all_used_sets(&builder, dimension);
+		size_t nr = 0;
+
+		if (all.nr == 0)
+			continue;
+		meter_add(&compiler->meter, QUOTA_COMPILE_STEPS, all.nr);
+		qsort(all.items, all.nr, sizeof(*all.items), compare_u32);
+		list_for_each (set, &all)
+			if (nr == 0 || *set != all.items[nr - 1])
+				all.items[nr++] = *set;
+		meter_add(&compiler->meter, QUOTA_TABLE_BYTES, nr * sizeof(*all.items));
+		list->sets[dimension].nr = nr;
+		list->sets[dimension].items =
+			arena_copy(&compiler->scratch, all.items, nr * sizeof(*all.items));
+	}
+	arena_free(&compiler->ruleset_scratch);
+}
+
+/* ---- Rows ------------------------------------------------------------------------------------ */
+
+/* Sets or clears in `bits` the rules that use the set at this position. `bitmaps` is NULL, or from
+ * bitmaps_of_uses(). Returns the number of steps. */
+static size_t mark_rules(const struct ruleset_rows *rows, const struct set_uses *uses,
+			 uint64_t *const *bitmaps, size_t position, bool in, uint64_t *bits)
+{
+	const struct set_use *use = &uses->items[uses->begin[position]];
+	const struct set_use *end = &uses->items[uses->begin[position + 1]];
+	const uint64_t *bitmap = bitmaps ? bitmaps[position] : NULL;
 	const size_t steps = bitmap ? row_words(rows) : (size_t)(end - use);
 
 	for (size_t word = 0, words = bitmap ? row_words(rows) : 0; word < words; word++)
@@ -169,59 +210,109 @@ static size_t mark_rules(const struct ruleset_rows *rows, const struct set_uses 
 			bitmap_set(bits, use->user);
 		else
 			bitmap_clear(bits, use->user);
-	return MAX(steps, 1);
-}
-
-/* Builds in `bits` the row of the class that is in these sets. `in` and `out` are optional results
- * of index_uses(), which pay off when many rows are built. Returns the number of steps. */
-static size_t make_row(const struct ruleset_rows *rows, const struct address_rows *dimension,
-		       uint64_t *const *in, uint64_t *const *out, const struct set_list *sets,
-		       uint64_t *bits)
-{
-	size_t steps = 0;
-
-	memcpy(bits, dimension->base, row_bytes(rows));
-	for (uint32_t i = 0; i < sets->nr; i++)
-		steps += mark_rules(rows, &dimension->in, in, sets->items[i], true, bits);
-	for (uint32_t i = 0; dimension->out.nr && i < sets->nr; i++)
-		steps += mark_rules(rows, &dimension->out, out, sets->items[i], false, bits);
 	return steps;
 }
 
-/* Sorts the uses. Returns for each set its rules as a bitmap, or NULL if they are few. A set that
- * thousands of rules use (usually 0.0.0.0/0) is in most classes. Walking its uses for each class
- * would dominate the build. */
-static uint64_t **index_uses(struct builder *builder, struct set_uses *uses)
+/* Does mark_rules() for each of the sets that the dimension uses. */
+static size_t mark_sets(const struct ruleset_rows *rows, const struct dimension_terms *terms,
+			uint64_t *const *bitmaps, const struct set_list *sets, bool in,
+			uint64_t *bits)
 {
-	const uint32_t nr_sets = builder->classes->nr_address_sets;
-	uint64_t **bitmaps = arena_new(builder->arena, uint64_t *, nr_sets + 1);
+	const struct set_uses *uses = in ? &terms->in : &terms->out;
+	size_t steps = sets->nr;
 
-	set_uses_sort(uses, nr_sets, &builder->rows->arena, builder->arena);
-	for (uint32_t set = 0; set < nr_sets; set++) {
-		if (uses->begin[set + 1] - uses->begin[set] <= row_words(builder->rows) / 4)
+	if (uses->nr == 0)
+		return 0;
+	list_for_each (set, sets) {
+		const size_t position = set_position(&terms->sets, *set);
+
+		if (position < terms->sets.nr)
+			steps += mark_rules(rows, uses, bitmaps, position, in, bits);
+	}
+	return steps;
+}
+
+/* Builds in `bits` the row of the class that is in these sets. `in` and `out` are optional results
+ * of bitmaps_of_uses(), which pay off when many rows are built. Returns the number of steps. */
+static size_t make_row(const struct ruleset_rows *rows, const struct dimension_terms *terms,
+		       uint64_t *const *in, uint64_t *const *out, const struct set_list *sets,
+		       uint64_t *bits)
+{
+	size_t steps;
+
+	memcpy(bits, terms->base, row_bytes(rows));
+	steps = mark_sets(rows, terms, in, sets, true, bits);
+	return steps + mark_sets(rows, terms, out, sets, false, bits);
+}
+
+/* Returns for each set its rules as a bitmap, or NULL if they are few. A set that thousands of
+ * rules use (usually 0.0.0.0/0) is in most classes. Walking its uses for each class would dominate
+ * the build. */
+static uint64_t **bitmaps_of_uses(struct builder *builder, const struct dimension_terms *terms,
+				  const struct set_uses *uses)
+{
+	uint64_t **bitmaps = arena_new(builder->arena, uint64_t *, terms->sets.nr + 1);
+
+	for (size_t i = 0; i < terms->sets.nr; i++) {
+		if (uses->begin[i + 1] - uses->begin[i] <= row_words(builder->rows) / 4)
 			continue;
-		bitmaps[set] = arena_alloc(builder->arena, row_bytes(builder->rows));
-		mark_rules(builder->rows, uses, NULL, set, true, bitmaps[set]);
+		bitmaps[i] = arena_alloc(builder->arena, row_bytes(builder->rows));
+		mark_rules(builder->rows, uses, NULL, i, true, bitmaps[i]);
 	}
 	return bitmaps;
 }
 
-static void push_uses(struct builder *builder, struct set_uses *uses, const struct set_list *sets,
-		      size_t rule)
+/* Makes the row of each part of the plan's partition, or the row of its only part. */
+static struct row_listing part_rows(struct builder *builder, const struct dimension_terms *terms,
+				    const struct row_plan *plan)
 {
-	charge_bytes(builder, sets->nr * sizeof(struct set_use));
-	for (size_t i = 0; i < sets->nr; i++)
-		*list_push(builder->arena, uses) = (struct set_use){sets->items[i], (uint32_t)rule};
+	const struct partition *partition = plan->partition;
+	const uint32_t nr = partition ? (uint32_t)partition->masks.nr : 1;
+	struct dfw_row_ref *refs = arena_new(builder->arena, struct dfw_row_ref, nr);
+
+	refs[0] = add_row(builder, terms->base);
+	for (uint32_t part = 1; part < nr; part++) {
+		uint32_t items[PARTITION_SETS];
+		struct set_list sets = {.items = items};
+
+		for (uint64_t left = partition->masks.items[part]; left; left &= left - 1)
+			items[sets.nr++] = partition->sets.items[__builtin_ctzll(left)];
+		charge_steps(builder,
+			     make_row(builder->rows, terms, NULL, NULL, &sets, builder->bits));
+		refs[part] = add_row(builder, builder->bits);
+	}
+	return (struct row_listing){partition ? partition->shown : NULL, refs, .nr_parts = nr};
 }
 
-/* Records the sets that the rules use, and marks in `base` the rules that accept every class.
- * Returns whether all rules do. */
+static void add_use(struct builder *builder, const struct dimension_terms *terms,
+		    struct set_uses *uses, uint32_t set, size_t rule)
+{
+	*list_push(builder->arena, uses) =
+		(struct set_use){(uint32_t)set_position(&terms->sets, set), (uint32_t)rule};
+}
+
+/* ---- Addresses ------------------------------------------------------------------------------- */
+
+static void add_uses(struct builder *builder, const struct dimension_terms *terms,
+		     struct set_uses *uses, const struct set_list *sets, size_t rule)
+{
+	charge_bytes(builder, sets->nr * sizeof(struct set_use));
+	list_for_each (set, sets)
+		add_use(builder, terms, uses, *set, rule);
+}
+
+/* Fills in the dimension's terms. Returns whether all rules accept every class. */
 static bool address_terms(struct builder *builder, enum dfw_dimension dimension)
 {
-	struct address_rows *rows = &builder->rows->dimensions[dimension];
+	struct dimension_terms *terms = &builder->rows->dimensions[dimension];
+	const struct set_list *sets = &builder->list->sets[dimension];
+	struct arena *kept = &builder->rows->arena;
 	bool unused = true;
 
-	rows->base = arena_alloc(&builder->rows->arena, row_bytes(builder->rows));
+	terms->sets.nr = sets->nr;
+	if (sets->nr)
+		terms->sets.items = arena_copy(kept, sets->items, sets->nr * sizeof(*sets->items));
+	terms->base = arena_alloc(kept, row_bytes(builder->rows));
 	for (size_t rule = 0; rule < builder->list->nr; rule++) {
 		const struct address_term term = address_term(builder, rule, dimension);
 
@@ -229,103 +320,62 @@ static bool address_terms(struct builder *builder, enum dfw_dimension dimension)
 		if (term.nothing)
 			continue;
 		if (term.all)
-			bitmap_set(rows->base, rule);
+			bitmap_set(terms->base, rule);
 		else
-			push_uses(builder, &rows->in, &term.match->in, rule);
-		push_uses(builder, &rows->out, &term.match->out, rule);
+			add_uses(builder, terms, &terms->in, &term.match->in, rule);
+		add_uses(builder, terms, &terms->out, &term.match->out, rule);
 	}
+	set_uses_sort(&terms->in, (uint32_t)sets->nr, kept, kept);
+	set_uses_sort(&terms->out, (uint32_t)sets->nr, kept, kept);
 	return unused;
 }
 
-/* A list of address classes without duplicates. */
-struct class_list {
-	uint32_t *items;
-	size_t nr;
-	bool *has; /* for each class, whether it is in `items` */
-};
-
-/* Adds the classes that the index has under this key. */
-static void collect_classes(struct class_list *list, const struct set_uses *index, uint32_t key)
+/* Makes the rows of the classes that are in one of these sets. */
+static void address_exceptions(struct builder *builder, const struct dimension_terms *terms,
+			       const struct set_list *small, struct row_listing *rows)
 {
-	for (uint32_t i = index->begin[key]; i < index->begin[key + 1]; i++) {
-		const uint32_t class = index->items[i].user;
+	const struct set_list members =
+		classes_of_address_sets(builder->arena, builder->classes, small);
+	uint64_t **in = bitmaps_of_uses(builder, terms, &terms->in);
+	uint64_t **out = bitmaps_of_uses(builder, terms, &terms->out);
 
-		if (!list->has[class])
-			list->items[list->nr++] = class;
-		list->has[class] = true;
-	}
-}
-
-/* Adds the classes that are in one of the used sets while their parent class is not. */
-static void collect_gainers(struct class_list *list, const struct classes *classes,
-			    const struct set_uses *uses)
-{
-	for (size_t use = 0; use < uses->nr; use = uses->begin[uses->items[use].set + 1])
-		collect_classes(list, &classes->gained_by, uses->items[use].set);
-}
-
-/* Makes the rows of all classes in the sets that the dimension's rules name. */
-static void address_rows(struct builder *builder, struct address_rows *dimension,
-			 struct dfw_row_ref *refs)
-{
-	const struct classes *classes = builder->classes;
-	uint64_t **in = index_uses(builder, &dimension->in);
-	uint64_t **out = index_uses(builder, &dimension->out);
-	struct class_list affected = {
-		.items = arena_new(builder->arena, uint32_t, classes->addresses->classes.nr),
-		.has = arena_new(builder->arena, bool, classes->addresses->classes.nr),
-	};
-
-	collect_gainers(&affected, classes, &dimension->in);
-	collect_gainers(&affected, classes, &dimension->out);
-	for (size_t i = 0; i < affected.nr; i++) {
-		const uint32_t class = affected.items[i];
-		const struct set_list sets = address_space_sets(classes->addresses, class);
+	list_for_each (class, &members) {
+		const struct set_list sets =
+			address_space_sets(builder->classes->addresses, *class);
 
 		charge_steps(builder,
-			     make_row(builder->rows, dimension, in, out, &sets, builder->bits));
-		refs[class] = add_row(builder, builder->bits);
-		/* Children inherit the sets. */
-		collect_classes(&affected, &classes->children, class);
+			     make_row(builder->rows, terms, in, out, &sets, builder->bits));
+		*list_push(builder->arena, &rows->exceptions) =
+			(struct class_row){*class, add_row(builder, builder->bits)};
 	}
-	/* The `begin` arrays are in the scratch arena, which is freed after the build. */
-	dimension->in.begin = dimension->out.begin = NULL;
 }
 
 static void build_addresses(struct builder *builder, enum dfw_dimension dimension)
 {
-	struct address_rows *rows = &builder->rows->dimensions[dimension];
-	uint32_t nr = builder->classes->capacity_addresses;
-	struct dfw_row_ref *refs, rest;
+	const struct dimension_terms *terms = &builder->rows->dimensions[dimension];
+	struct row_listing rows;
+	struct row_plan plan;
 
 	if (address_terms(builder, dimension)) {
 		builder->out->header.base[dimension] = DFW_DIM_UNUSED;
 		return;
 	}
-	rest = add_row(builder, rows->base);
+	plan = partitions_plan(builder->arena, builder->compiler, dimension, &terms->sets);
+	rows = part_rows(builder, terms, &plan);
 	/* No rule accepts any class, present or future. */
-	if (!dfw_row_spans(&rest) && rows->in.nr == 0) {
+	if (!dfw_row_spans(&rows.part_rows[0]) && terms->in.nr == 0) {
 		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
+		builder->rows->dimensions[dimension].sets.nr = 0;
 		return;
 	}
-	/* All classes have the same row, see dfw_row_of_class(). */
-	if (dimension == DFW_DIM_LOCAL_FOREIGN && rows->in.nr == 0 && rows->out.nr == 0) {
-		*open_dimension(builder, dimension, 1) = rest;
-		return;
-	}
-	refs = open_dimension(builder, dimension, nr);
-	rows->kept = true;
-	/* Most classes of a large policy are in none of this list's sets. Future classes start with
-	 * the same row, until ruleset_add_class() changes it. */
-	for (uint32_t i = 0; i < nr; i++)
-		refs[i] = rest;
-	address_rows(builder, rows, refs);
+	address_exceptions(builder, terms, &plan.small, &rows);
+	row_layout_add(builder->compiler, builder->out, dimension, &plan, &rows);
 }
 
-static bool uses_any(const struct set_uses *uses, const struct set_list *sets)
+static bool uses_any(const struct dimension_terms *terms, const struct set_list *sets)
 {
-	for (uint32_t i = 0; i < sets->nr; i++)
-		if (first_use(uses, sets->items[i]) < first_use(uses, sets->items[i] + 1))
+	for (size_t i = 0; terms->sets.nr && i < sets->nr; i++)
+		if (set_position(&terms->sets, sets->items[i]) < terms->sets.nr)
 			return true;
 	return false;
 }
@@ -336,95 +386,118 @@ int ruleset_add_class(struct compiled_ruleset *ruleset, uint32_t class, const st
 	struct ruleset_rows *rows = ruleset->rows;
 	int r = 0;
 
-	for (int i = 0; i < DFW_DIM_L4 && r == 0; i++) {
-		struct address_rows *dimension = &rows->dimensions[i];
-		struct row_change *change;
-		uint32_t ref;
+	for (enum dfw_dimension i = 0; i < DFW_DIM_L4 && r == 0; i++) {
+		const uint32_t chunk = (uint32_t)rows->rows.nr_chunks;
+		struct class_row entry = {.class = class};
 
-		if (!dimension->kept ||
-		    (!uses_any(&dimension->in, sets) && !uses_any(&dimension->out, sets)))
+		if (!uses_any(&rows->dimensions[i], sets))
 			continue;
-		ref = ruleset->header.base[i] + class;
-		change = list_push(NULL, changes);
-		*change = (struct row_change){.ruleset = changes->ruleset,
-					      .ref = ref,
-					      .chunk = (uint32_t)rows->rows.nr_chunks};
-		make_row(rows, dimension, NULL, NULL, sets, bits);
-		r = rows_add(&rows->rows, bits, rows->filed[i], &ruleset->refs[ref]);
-		change->nr_chunks = (uint32_t)rows->rows.nr_chunks - change->chunk;
+		make_row(rows, &rows->dimensions[i], NULL, NULL, sets, bits);
+		r = rows_add(&rows->rows, bits, rows->filed[i], &entry.row);
+		ruleset->nr_chunks = rows->rows.nr_chunks;
+		if (r == 0)
+			r = row_layout_set(ruleset, i, &entry, chunk, changes);
 	}
-	ruleset->nr_chunks = rows->rows.nr_chunks;
 	return r;
 }
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-/* Enters the rows of all classes of a dimension. Classes at the end with no rule are left out. */
-static void enter_rows(struct builder *builder, enum dfw_dimension dimension,
-		       const struct dfw_row_ref *refs, size_t nr)
+/* Fills in the dimension's terms, and makes in builder->bits the row of class 0, which is also
+ * that of packets without the field. */
+static void value_terms(struct builder *builder, enum dfw_dimension dimension,
+			struct dimension_terms *terms)
 {
-	while (nr && !dfw_row_spans(&refs[nr - 1]))
-		nr--;
-	if (nr)
-		memcpy(open_dimension(builder, dimension, nr), refs, nr * sizeof(*refs));
-	else
-		builder->out->header.base[dimension] = DFW_DIM_NOTHING;
+	const size_t which = dimension - DFW_DIM_L4;
+
+	terms->sets = builder->list->sets[dimension];
+	terms->base = arena_alloc(builder->arena, row_bytes(builder->rows));
+	memset(builder->bits, 0, row_bytes(builder->rows));
+	for (size_t rule = 0; rule < builder->list->nr; rule++) {
+		const struct rule_match *match = match_of(builder, rule);
+		const uint32_t set = match->values[which];
+
+		if (set == ANY_SET)
+			bitmap_set(terms->base, rule);
+		else
+			add_use(builder, terms, &terms->in, set, rule);
+		if (set == ANY_SET || match->without_value[which])
+			bitmap_set(builder->bits, rule);
+	}
+	set_uses_sort(&terms->in, (uint32_t)terms->sets.nr, builder->arena, builder->arena);
+}
+
+/* Gives the row in builder->bits to the classes that begin in the steps from `first` to `end`. */
+static void add_step_rows(struct builder *builder, const struct value_step *first,
+			  const struct value_step *end, struct row_listing *rows)
+{
+	struct dfw_row_ref row;
+
+	charge_steps(builder, (size_t)(end - first));
+	while (first < end && !first->first)
+		first++;
+	if (first == end)
+		return;
+	row = add_row(builder, builder->bits);
+	for (const struct value_step *step = first; step < end; step++)
+		if (step->first)
+			*list_push(builder->arena, &rows->exceptions) =
+				(struct class_row){step->class, row};
+}
+
+/* Makes the rows of the classes that are in one of the `small` sets. It walks through the values,
+ * from each edge of a set that the rules use to the next. */
+static void value_exceptions(struct builder *builder, enum dfw_dimension dimension,
+			     const struct dimension_terms *terms, const struct set_list *small,
+			     struct row_listing *rows)
+{
+	const struct value_step *steps = builder->classes->values[dimension - DFW_DIM_L4].steps;
+	const struct set_edges edges =
+		classes_value_edges(builder->arena, builder->classes, dimension, &terms->sets);
+	int nr_small = 0; /* those that have the values after the edge */
+
+	memcpy(builder->bits, terms->base, row_bytes(builder->rows));
+	for (size_t i = 0; i + 1 < edges.nr; i++) {
+		const struct set_edge *edge = &edges.items[i];
+
+		/* A rule has one set in this dimension, so no other set holds its bit. */
+		charge_steps(builder, mark_rules(builder->rows, &terms->in, NULL, edge->position,
+						 edge->begins, builder->bits));
+		if (set_position(small, terms->sets.items[edge->position]) < small->nr)
+			nr_small += edge->begins ? 1 : -1;
+		if (nr_small)
+			add_step_rows(builder, &steps[edge->step], &steps[edge[1].step], rows);
+	}
 }
 
 static void build_values(struct builder *builder, enum dfw_dimension dimension)
 {
-	const size_t which = dimension - DFW_DIM_L4;
-	const struct value_classes *classes = &builder->classes->values[which];
-	bool unused = true, changed = true;
-	struct dfw_row_ref *refs, last = {0};
-	struct set_uses uses = {};
+	struct dimension_terms terms = {};
+	struct class_row without_value = {};
+	struct row_listing rows;
+	struct row_plan plan;
 
-	memset(builder->base, 0, row_bytes(builder->rows));
-	memset(builder->bits, 0, row_bytes(builder->rows));
-	for (size_t rule = 0; rule < builder->list->nr; rule++) {
-		const struct rule_match *match = match_of(builder, rule);
-		uint32_t set = match->values[which];
-
-		unused &= set == ANY_SET;
-		if (set == ANY_SET)
-			bitmap_set(builder->base, rule);
-		else
-			*list_push(builder->arena, &uses) = (struct set_use){set, (uint32_t)rule};
-		if (set == ANY_SET || match->without_value[which])
-			bitmap_set(builder->bits, rule);
-	}
-	if (unused) {
+	if (builder->list->sets[dimension].nr == 0) {
 		builder->out->header.base[dimension] = DFW_DIM_UNUSED;
 		return;
 	}
+	value_terms(builder, dimension, &terms);
+	without_value.row = add_row(builder, builder->bits);
+	plan = partitions_plan(builder->arena, builder->compiler, dimension, &terms.sets);
+	rows = part_rows(builder, &terms, &plan);
+	*list_push(builder->arena, &rows.exceptions) = without_value;
+	value_exceptions(builder, dimension, &terms, &plan.small, &rows);
+	row_layout_add(builder->compiler, builder->out, dimension, &plan, &rows);
+}
 
-	refs = arena_alloc(builder->arena, classes->nr * sizeof(*refs));
-	set_uses_sort(&uses, builder->classes->nr_value_sets[which], builder->arena,
-		      builder->arena);
-	refs[0] = add_row(builder, builder->bits);
-	memcpy(builder->bits, builder->base, row_bytes(builder->rows));
-	for (size_t i = 0; i < classes->nr_steps; i++) {
-		const struct value_step *step = &classes->steps[i];
+int ruleset_copy_class(struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
+		       uint32_t class, uint32_t origin, struct row_changes *changes)
+{
+	const struct class_row entry = {class, ruleset_row_ref(ruleset, dimension, origin)};
 
-		for (size_t j = 0; j < step->nr_events; j++) {
-			uint32_t set = classes->events[step->first_event + j].set;
-
-			charge_steps(builder, 1 + uses.begin[set + 1] - uses.begin[set]);
-			for (uint32_t use = uses.begin[set]; use < uses.begin[set + 1]; use++) {
-				const uint32_t rule = uses.items[use].user;
-
-				builder->bits[rule / 64] ^= 1ULL << rule % 64;
-				changed = true;
-			}
-		}
-		if (!step->first)
-			continue;
-		if (changed)
-			last = add_row(builder, builder->bits);
-		changed = false;
-		refs[step->class] = last;
-	}
-	enter_rows(builder, dimension, refs, classes->nr);
+	if (ruleset->header.base[dimension] >= DFW_DIM_NOTHING)
+		return 0;
+	return row_layout_set(ruleset, dimension, &entry, (uint32_t)ruleset->nr_chunks, changes);
 }
 
 /* ---- Filing ---------------------------------------------------------------------------------- */
@@ -440,24 +513,23 @@ static void build_values(struct builder *builder, enum dfw_dimension dimension)
 static double accepted_share(const struct builder *builder, size_t rule,
 			     enum dfw_dimension dimension)
 {
-	const struct classes *classes = builder->classes;
+	const struct class_counts *counts = &builder->classes->counts[dimension];
 	struct address_term term;
 	double nr = 0;
 
 	if (dimension >= DFW_DIM_L4) {
-		const struct value_classes *values = &classes->values[dimension - DFW_DIM_L4];
 		const uint32_t set = match_of(builder, rule)->values[dimension - DFW_DIM_L4];
 
 		if (set == ANY_SET)
 			return 1;
-		return (double)values->nr_in_set[set] / values->nr;
+		return (double)counts->nr_in_set[set] / counts->nr;
 	}
 	term = address_term(builder, rule, dimension);
 	if (term.all)
 		return 1;
 	for (size_t i = 0; i < term.match->in.nr; i++)
-		nr += classes->nr_in_set[term.match->in.items[i]];
-	return nr / (double)classes->addresses->classes.nr;
+		nr += counts->nr_in_set[term.match->in.items[i]];
+	return nr / counts->nr;
 }
 
 static void file_rules(struct builder *builder)
@@ -492,143 +564,7 @@ static void file_rules(struct builder *builder)
 	}
 }
 
-/* ---- Rules ----------------------------------------------------------------------------------- */
-
-static uint8_t rule_flags(const struct policy *policy, const struct rule *rule)
-{
-	uint8_t flags = 0;
-
-	if (rule->log)
-		flags |= DFW_RULE_LOG;
-	if (rule->stateless)
-		flags |= DFW_RULE_STATELESS;
-	if (rule->limit_per_source)
-		flags |= DFW_RULE_LIMIT_SOURCE;
-	if (rule->tier == policy->first)
-		flags |= DFW_RULE_BUILT_IN;
-	if (rule->names)
-		flags |= DFW_RULE_NAMES;
-	if (rule->traffic->helpers[0].kind)
-		flags |= DFW_RULE_HELPERS;
-	if (rule_asks_header(rule))
-		flags |= DFW_RULE_FIELDS;
-	return flags;
-}
-
-/* Whether the rule lets the VM query its remote host names through the DNS filter (`guard-dns`). A
- * tenant's rule does not: the filter is the operator's defence against DNS tunnels, and a tenant
- * could allow a domain of its own. */
-static bool allows_queries(const struct rule *rule, enum dfw_direction direction)
-{
-	const struct operand_list *remote = direction == DFW_IN ? &rule->from : &rule->to;
-
-	if (!rule->names || rule->action != DFW_ACTION_ALLOW || tier_is_tenant(rule->tier))
-		return false;
-	list_for_each (operand, remote)
-		if (operand->fqdn || (operand->kind == OPERAND_GROUP && operand->group->has_names))
-			return true;
-	return false;
-}
-
-static bool has_all_addresses(const struct operand_list *side)
-{
-	list_for_each (operand, side) {
-		const uint32_t no_bits = addr_is_v4(&operand->address) ? DFW_V4_PREFIX_BITS : 0;
-		const bool is_family = operand->kind == OPERAND_PREFIX && !operand->range &&
-				       operand->prefix_bits == no_bits;
-
-		if (operand->kind != OPERAND_ANY && !is_family)
-			return false;
-	}
-	return true;
-}
-
-/* A rule names ports if it has fewer of them than a client chooses from. */
-static enum dfw_rule_scope scope_of_rule(const struct rule *rule)
-{
-	uint32_t nr_ports = 0;
-
-	if (rule->traffic->any) {
-		const bool has_all = has_all_addresses(&rule->from) && has_all_addresses(&rule->to);
-
-		return has_all ? DFW_SCOPE_ALL : DFW_SCOPE_WIDE;
-	}
-	/* These rules cannot keep a flow whose beginning they have not seen. */
-	if (rule->stateless || rule->server_name)
-		return DFW_SCOPE_WIDE;
-	list_for_each (range, &rule->traffic->values)
-		if (range->low < DFW_L4_UDP)
-			nr_ports += MIN(range->high, DFW_L4_UDP - 1U) - range->low + 1;
-	if (nr_ports > DFW_LAST_EPHEMERAL - DFW_FIRST_EPHEMERAL)
-		return DFW_SCOPE_WIDE;
-	return DFW_SCOPE_PORTS;
-}
-
-/* dfwd revalidates the flows that these tiers keep, see loader/services/service_flows.c. */
-static bool is_of_kubernetes(const struct tier *tier)
-{
-	return streq(tier->place.file, FOLLOWED_FOLDER KUBE_FOLLOWER) ||
-	       streq(tier->place.file, FOLLOWED_FOLDER KUBE_FOLLOWER FOLLOWED_LAST);
-}
-
-static void build_infos(struct builder *builder, const struct policy *policy)
-{
-	const struct default_rule *fallback = &policy->defaults[builder->list->direction];
-	const char *in_or_out = builder->list->direction == DFW_IN ? "in" : "out";
-	size_t nr = builder->list->nr, next = nr;
-	struct dfw_rule_info *infos = must_have(calloc(nr + 1, sizeof(*infos)));
-
-	builder->out->rules = infos;
-	infos[nr].next_resolver = DFW_NO_RESOLVER;
-	for (size_t i = nr; i-- > 0;) {
-		const struct rule *rule = match_of(builder, i)->rule;
-		struct dfw_rule_info *info = &infos[i];
-
-		/* `next` is the first rule of the following tier. */
-		if (i + 1 < nr && match_of(builder, i + 1)->rule->tier != rule->tier)
-			next = i + 1;
-		info->id = rule->id;
-		info->action = rule->action;
-		info->on_change = rule->on_change;
-		info->confined = tier_is_confined(rule->tier);
-		if (info->confined && rule->on_change == DFW_ON_CHANGE_KEEP &&
-		    !is_of_kubernetes(rule->tier))
-			info->on_change = DFW_ON_CHANGE_KEEP_UNMATCHED;
-		/* A label may arrive before the policy that allows it. */
-		if (rule->action == DFW_ACTION_DROP && is_of_kubernetes(rule->tier))
-			info->on_change = DFW_ON_CHANGE_SUSPEND;
-		info->text_hash = rule->text_hash;
-		info->flags = rule_flags(policy, rule);
-		memcpy(info->helpers, rule->traffic->helpers, sizeof(info->helpers));
-		if (rule->server_name)
-			info->helpers[0].kind = DFW_HELPER_HELLO;
-		info->public_only = rule->public_only;
-		info->allows_queries = allows_queries(rule, builder->list->direction);
-		info->scope = scope_of_rule(rule);
-		info->dormant = rule->dormant;
-		builder->out->header.has_dormant |= rule->dormant;
-		info->tier = (uint16_t)rule->tier->index;
-		info->next_tier = rule->action == DFW_ACTION_PASS ? (uint16_t)next : 0;
-		info->next_resolver = infos[i + 1].next_resolver;
-		if (rule->resolver && builder->list->direction == DFW_OUT)
-			info->next_resolver = (uint16_t)i;
-		if (rule->action == DFW_ACTION_PASS)
-			builder->out->header.nr_passes++;
-		info->max_flows = rule->max_flows;
-		info->new_flows = rule->limit;
-		info->limit_seconds = rule->limit_seconds;
-		info->burst = rule->burst ? rule->burst : rule->limit;
-		snprintf(info->name, sizeof(info->name), "%s/%s", rule->tier->name, rule->name);
-	}
-	infos[nr].id = policy_rule_id("default", in_or_out);
-	infos[nr].action = fallback->given ? fallback->action : DFW_ACTION_DROP;
-	infos[nr].flags = DFW_RULE_DEFAULT;
-	infos[nr].scope = DFW_SCOPE_ALL;
-	if (fallback->log)
-		infos[nr].flags |= DFW_RULE_LOG;
-	infos[nr].tier = (uint16_t)policy->tiers.nr;
-	snprintf(infos[nr].name, sizeof(infos[nr].name), "default %s", in_or_out);
-}
+/* ---- The rule set ---------------------------------------------------------------------------- */
 
 static void build_ruleset_hash(struct compiled_ruleset *ruleset)
 {
@@ -643,27 +579,21 @@ static void build_ruleset_hash(struct compiled_ruleset *ruleset)
 	digest_end(&state, ruleset->header.hash);
 }
 
-/* Own and foreign local addresses differ only if a rule selects or excludes the vport itself. */
-static bool same_local_rows(const struct rule_list *list)
-{
-	uint32_t flags = 0;
-
-	for (size_t i = 0; i < list->nr; i++)
-		flags |= list->entries[i] & (ENTRY_OWN | ENTRY_NOT);
-	return list->no_addresses || flags == 0;
-}
-
 static void build_dimension(struct builder *builder, enum dfw_dimension dimension)
 {
 	struct dfw_ruleset *header = &builder->out->header;
 
 	builder->filed = builder->rows->filed[dimension];
+	header->partition[dimension] = DFW_PART_IS_CLASS;
 	/* Without rules nothing needs looking up. */
 	if (builder->list->nr == 0) {
 		header->base[dimension] = DFW_DIM_NOTHING;
 	} else if (dimension == DFW_DIM_LOCAL_FOREIGN && same_local_rows(builder->list)) {
 		header->base[dimension] = header->base[DFW_DIM_LOCAL_OWN];
-		header->nr_classes[dimension] = header->nr_classes[DFW_DIM_LOCAL_OWN];
+		header->nr_parts[dimension] = header->nr_parts[DFW_DIM_LOCAL_OWN];
+		header->partition[dimension] = header->partition[DFW_DIM_LOCAL_OWN];
+		header->nr_buckets[dimension] = header->nr_buckets[DFW_DIM_LOCAL_OWN];
+		builder->out->partitions[dimension] = builder->out->partitions[DFW_DIM_LOCAL_OWN];
 	} else if (dimension < DFW_DIM_L4) {
 		build_addresses(builder, dimension);
 	} else {
@@ -671,89 +601,65 @@ static void build_dimension(struct builder *builder, enum dfw_dimension dimensio
 	}
 }
 
-/* Whether the rule set needs a row for each class of the dimension. */
-static bool uses_dimension(const struct builder *builder, enum dfw_dimension dimension)
-{
-	bool has_all = false, has_none = false;
-
-	if (dimension == DFW_DIM_LOCAL_FOREIGN && same_local_rows(builder->list))
-		return false;
-	for (size_t rule = 0; rule < builder->list->nr; rule++) {
-		struct address_term term;
-
-		if (dimension >= DFW_DIM_L4) {
-			if (match_of(builder, rule)->values[dimension - DFW_DIM_L4] != ANY_SET)
-				return true;
-			continue;
-		}
-		term = address_term(builder, rule, dimension);
-		if (term.nothing || (!term.all && term.match->in.nr == 0))
-			has_none = true;
-		else if (term.all && term.match->out.nr == 0)
-			has_all = true;
-		else
-			return true;
-	}
-	return has_all && has_none && dimension != DFW_DIM_LOCAL_FOREIGN;
-}
-
-uint64_t ruleset_class_bytes(const struct rule_match *matches, const struct classes *classes,
-			     const struct rule_list *list)
-{
-	const struct builder builder = {.matches = matches, .list = list};
-	uint64_t nr = 0;
-
-	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++) {
-		if (!uses_dimension(&builder, dimension))
-			continue;
-		if (dimension < DFW_DIM_L4)
-			nr += classes->capacity_addresses;
-		else
-			nr += classes->values[dimension - DFW_DIM_L4].nr;
-	}
-	return nr * sizeof(struct dfw_row_ref);
-}
-
 void ruleset_rows_free(struct ruleset_rows *rows)
 {
 	if (!rows)
 		return;
-	free(rows->rows.chunks);
+	/* Once they are closed, the chunks belong to the compiled rule set. */
+	if (!rows->rows.closed)
+		free(rows->rows.chunks);
 	arena_free(&rows->arena);
 	free(rows);
 }
 
-void ruleset_build(const struct policy *policy, const struct rule_match *matches,
-		   const struct classes *classes, const struct rule_list *list,
-		   struct compiled_ruleset *ruleset, struct arena *scratch)
+/* The caller owns the contents of *ruleset, also after out_of_memory(). */
+static void build_ruleset(struct compiler *compiler, const struct rule_list *list,
+			  struct compiled_ruleset *ruleset)
 {
+	const bool is_fixed = compiler->policy->options.fixed;
 	struct ruleset_rows *kept = must_have(calloc(1, sizeof(*kept)));
 	struct rows *rows = &kept->rows;
 	struct builder builder = {
-		.arena = scratch,
-		.matches = matches,
-		.classes = classes,
+		.compiler = compiler,
+		.arena = &compiler->ruleset_scratch,
+		.classes = &compiler->classes,
 		.list = list,
 		.rows = kept,
 		.out = ruleset,
 	};
 
-	*ruleset = (struct compiled_ruleset){.rows = kept};
+	ruleset->rows = kept;
 	charge_bytes(&builder, (list->nr + 1) * sizeof(struct dfw_rule_info));
-	charge_steps(&builder, classes->nr_address_sets);
 	rows_open(rows, list->nr, &kept->arena);
 	ruleset->header.span_shift = rows->span_shift;
 	ruleset->header.nr_rules = (uint32_t)list->nr;
-	ruleset->header.spaces = classes->spaces;
-	builder.base = arena_alloc(scratch, row_bytes(kept));
-	builder.bits = arena_alloc(scratch, row_bytes(kept));
-	build_infos(&builder, policy);
+	ruleset->header.spaces = compiler->out->spaces;
+	builder.bits = arena_alloc(builder.arena, row_bytes(kept));
+	rule_infos_build(compiler, list, ruleset);
 	file_rules(&builder);
 	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++)
 		build_dimension(&builder, dimension);
-	rows_close(rows);
+	rows_close(rows, !is_fixed);
 	ruleset->chunks = rows->chunks;
 	ruleset->nr_chunks = rows->nr_chunks;
 	ruleset->capacity_chunks = rows->capacity;
-	build_ruleset_hash(ruleset);
+	if (is_fixed)
+		ruleset_rows_free(TAKE_PTR(ruleset->rows));
+	else
+		build_ruleset_hash(ruleset);
+}
+
+void rulesets_build(struct compiler *compiler)
+{
+	struct compiled *out = compiler->out;
+
+	out->rulesets = must_have(
+		realloc(out->rulesets, (compiler->lists.nr + 1) * sizeof(*out->rulesets)));
+	while (out->nr_rulesets < compiler->lists.nr) {
+		const size_t i = out->nr_rulesets++;
+
+		out->rulesets[i] = (struct compiled_ruleset){};
+		build_ruleset(compiler, compiler->lists.items[i], &out->rulesets[i]);
+		arena_free(&compiler->ruleset_scratch);
+	}
 }

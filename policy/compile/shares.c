@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Divides the limits of a policy among its tenants, and decides what each one pays for.
  *
- * A rule set has a row, a bitmap of the matching rules, for each class. */
+ * At worst, a rule set has a row, a bitmap of the matching rules, for each class. */
 #include <inttypes.h>
 
 #include <dfw/maps.h>

@@ -4,8 +4,14 @@
  * A compromised compiler may have written the tables. The decoder checks each size, index and
  * string that user space relies on. Classes and rule bitmaps are only passed on to the datapath,
  * whose lookups the kernel's verifier has proved to stay within their maps. */
+#include <stdlib.h>
+
+#include <dfw/maps.h>
+
+#include "policy/compile/row_index.h"
 #include "policy/compile/tables_codec.h"
 #include "policy/language/words.h"
+#include "common/base/util.h"
 
 #define BLOCK_BYTES 64
 /* The most spare entries that a map may have, beyond one for each entry in use. */
@@ -181,7 +187,47 @@ static bool rule_info_valid(const struct dfw_rule_info *rule, uint32_t nr_rules)
 	       (rule->next_resolver < nr_rules || rule->next_resolver == DFW_NO_RESOLVER);
 }
 
-static void code_ruleset(struct codec *codec, struct compiled_ruleset *ruleset)
+static void code_partitions(struct codec *codec, struct compiled *tables)
+{
+	codec_plain_array(codec, tables->class_parts, tables->nr_class_parts);
+	codec_require(codec, tables->nr_class_parts % DFW_PART_BLOCK == 0);
+	codec_array(codec, tables->partitions, tables->nr_partitions);
+	for (size_t i = 0; i < tables->nr_partitions; i++) {
+		struct class_partition *partition = &tables->partitions[i];
+		size_t first = 0;
+
+		if (!codec->decoding)
+			first = (size_t)(partition->part_of - tables->class_parts);
+		codec_index(codec, first, tables->nr_class_parts);
+		codec_set(codec, partition->part_of, &tables->class_parts[first]);
+		codec_number(codec, partition->nr_classes, tables->nr_class_parts - first);
+		codec_plain(codec, partition->nr_parts);
+	}
+}
+
+/* Codes the partition of a dimension, and checks that its references are in the rule set. */
+static void code_dimension(struct codec *codec, const struct compiled *tables,
+			   struct compiled_ruleset *ruleset, enum dfw_dimension dimension)
+{
+	const struct dfw_ruleset *header = &ruleset->header;
+	const uint64_t nr = header->nr_parts[dimension] +
+			    (uint64_t)header->nr_buckets[dimension] * DFW_BUCKET_REFS;
+	size_t index = 0;
+
+	if (header->base[dimension] >= DFW_DIM_NOTHING)
+		codec_require(codec, nr == 0);
+	else
+		codec_require(codec, nr > 0 && header->base[dimension] + nr <= ruleset->nr_refs);
+	if (header->partition[dimension] >= DFW_ONE_PART)
+		return;
+	if (!codec->decoding)
+		index = (size_t)(ruleset->partitions[dimension] - tables->partitions);
+	codec_index(codec, index, tables->nr_partitions);
+	codec_set(codec, ruleset->partitions[dimension], &tables->partitions[index]);
+}
+
+static void code_ruleset(struct codec *codec, const struct compiled *tables,
+			 struct compiled_ruleset *ruleset)
 {
 	const struct dfw_ruleset *header = &ruleset->header;
 
@@ -195,6 +241,8 @@ static void code_ruleset(struct codec *codec, struct compiled_ruleset *ruleset)
 	}
 	codec_require(codec, !ruleset->rules[header->nr_rules].dormant);
 	codec_plain_array(codec, ruleset->refs, ruleset->nr_refs);
+	for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++)
+		code_dimension(codec, tables, ruleset, dimension);
 	codec_number(codec, ruleset->nr_chunks, UINT32_MAX);
 	code_capacity(codec, &ruleset->capacity_chunks, ruleset->nr_chunks);
 	codec_new(codec, ruleset->chunks, ruleset->capacity_chunks + 1);
@@ -255,9 +303,10 @@ void codec_tables(struct codec *codec, struct compiled *tables, const struct com
 	codec_plain(codec, tables->nr_address_classes);
 	codec_plain(codec, tables->nr_l4_classes);
 	codec_plain(codec, tables->nr_source_classes);
+	code_partitions(codec, tables);
 	codec_array(codec, tables->rulesets, tables->nr_rulesets);
 	for (size_t i = 0; i < tables->nr_rulesets; i++)
-		code_ruleset(codec, &tables->rulesets[i]);
+		code_ruleset(codec, tables, &tables->rulesets[i]);
 	code_compiled_vports(codec, tables, input);
 	codec_plain(codec, tables->hash);
 }
@@ -274,11 +323,54 @@ static void code_row_change(struct codec *codec, struct compiled *tables, struct
 	ruleset = &tables->rulesets[change->ruleset];
 	codec_index(codec, change->ref, ruleset->nr_refs);
 	codec_plain(codec, ruleset->refs[change->ref]);
+	codec_number(codec, change->slot, MIN(change->ref, DFW_BUCKET_SLOTS));
+	if (change->slot) {
+		const uint32_t bucket = change->ref - change->slot;
+		uint32_t key = ruleset_bucket(ruleset, bucket).keys[change->slot - 1];
+
+		codec_plain(codec, key);
+		if (codec->decoding)
+			ruleset_set_key(ruleset, bucket, change->slot - 1, key);
+	}
 	codec_set(codec, change->chunk, (uint32_t)ruleset->nr_chunks);
 	codec_number(codec, change->nr_chunks, ruleset->capacity_chunks - change->chunk);
 	codec_bytes(codec, &ruleset->chunks[change->chunk],
 		    change->nr_chunks * sizeof(*ruleset->chunks));
 	codec_set(codec, ruleset->nr_chunks, ruleset->nr_chunks + change->nr_chunks);
+}
+
+/* Codes changes of an array of `nr` entries, and makes them in the decoder's copy. */
+static void code_entry_changes(struct codec *codec, uint32_t *entries, size_t nr,
+			       struct entry_changes *changes)
+{
+	size_t nr_left = nr; /* no entry changes twice, which bounds the work */
+
+	codec_list(codec, changes);
+	list_for_each (change, changes) {
+		codec_index(codec, change->first, nr);
+		codec_number(codec, change->nr, MIN(nr - change->first, nr_left));
+		codec_require(codec, change->nr > 0);
+		codec_plain(codec, change->value);
+		nr_left -= change->nr;
+		for (uint32_t i = 0; codec->decoding && i < change->nr; i++)
+			entries[change->first + i] = change->value;
+	}
+}
+
+/* Codes the rule sets from `first` on, which the decoder appends to its own. */
+static void code_added_rulesets(struct codec *codec, struct compiled *tables, size_t first)
+{
+	const size_t nr = first + codec_count(codec, tables->nr_rulesets - first);
+
+	if (codec->decoding && nr > first) {
+		codec_require(codec, nr <= DFW_MAX_RULESETS);
+		tables->rulesets =
+			must_have(realloc(tables->rulesets, nr * sizeof(*tables->rulesets)));
+		memset(&tables->rulesets[first], 0, (nr - first) * sizeof(*tables->rulesets));
+		tables->nr_rulesets = nr;
+	}
+	for (size_t i = first; i < nr; i++)
+		code_ruleset(codec, tables, &tables->rulesets[i]);
 }
 
 static void code_address_changes(struct codec *codec, struct address_changes *changes)
@@ -318,13 +410,19 @@ static void code_v4_changes(struct codec *codec, struct compiled *tables,
 }
 
 void codec_table_changes(struct codec *codec, struct compiled *tables,
-			 struct compiled_changes *changes)
+			 struct compiled_changes *changes, size_t nr_rulesets)
 {
 	codec_plain(codec, tables->nr_address_classes);
+	codec_plain(codec, tables->nr_l4_classes);
+	codec_plain(codec, tables->nr_source_classes);
+	codec_plain(codec, tables->class_bytes);
+	code_entry_changes(codec, tables->class_parts, tables->nr_class_parts, &changes->parts);
+	code_entry_changes(codec, (uint32_t *)tables->l4, DFW_L4_VALUES, &changes->values);
 	codec_list(codec, &changes->rows);
 	list_for_each (change, &changes->rows)
 		code_row_change(codec, tables, change);
 	code_address_changes(codec, &changes->pairs);
 	code_v4_changes(codec, tables, &changes->v4);
 	code_address_changes(codec, &changes->addresses);
+	code_added_rulesets(codec, tables, nr_rulesets);
 }

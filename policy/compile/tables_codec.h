@@ -35,9 +35,10 @@ void codec_tables(struct codec *codec, struct compiled *tables, const struct com
 void codec_vport_fit(struct codec *codec, const struct compiled *tables,
 		     const struct policy *policy, const struct policy_vport *vport,
 		     struct compiled_vport *fit);
-/* Encodes or decodes an incremental change. The decoder also makes it in its copy of the tables. */
+/* Encodes or decodes an incremental change. The decoder also makes it in its copy of the tables.
+ * They had `nr_rulesets` before the change. */
 void codec_table_changes(struct codec *codec, struct compiled *tables,
-			 struct compiled_changes *changes);
+			 struct compiled_changes *changes, size_t nr_rulesets);
 void codec_addresses(struct codec *codec, struct compiled_address **addresses, size_t *nr);
 
 #endif

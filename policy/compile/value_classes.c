@@ -5,6 +5,7 @@
 #include "policy/compile/combination.h"
 #include "common/base/hash_table.h"
 #include "policy/compile/value_classes.h"
+#include "common/base/sorted.h"
 #include "common/base/util.h"
 
 static int compare_events(const void *a, const void *b)
@@ -23,16 +24,19 @@ static size_t count_ranges(const struct value_sets *sets)
 	return nr;
 }
 
+static void enter_step(const struct value_step *step, struct dfw_l4_block *l4)
+{
+	for (uint32_t value = step->value; value < step[1].value; value++)
+		l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK] = step->class;
+}
+
 /* Writes each value's class into `l4`. Class 0 is skipped: the table is zeroed, and untouched pages
  * cost no memory. */
 static void enter_classes(const struct value_classes *classes, struct dfw_l4_block *l4)
 {
-	for (size_t i = 0; i + 1 < classes->nr_steps; i++) {
-		const struct value_step *step = &classes->steps[i];
-
-		for (uint32_t value = step->value; step->class && value < step[1].value; value++)
-			l4[value / DFW_L4_BLOCK].classes[value % DFW_L4_BLOCK] = step->class;
-	}
+	for (size_t i = 0; i + 1 < classes->nr_steps; i++)
+		if (classes->steps[i].class)
+			enter_step(&classes->steps[i], l4);
 }
 
 void value_classes_build(struct arena *arena, const struct value_sets *sets,
@@ -82,4 +86,39 @@ void value_classes_build(struct arena *arena, const struct value_sets *sets,
 	}
 	if (l4)
 		enter_classes(classes, l4);
+}
+
+uint32_t value_classes_step(const struct value_classes *classes, uint32_t value)
+{
+	return (uint32_t)LOWER_BOUND(i, 0, classes->nr_steps, classes->steps[i].value < value);
+}
+
+uint32_t *value_classes_renumber(struct arena *arena, struct value_classes *classes,
+				 uint32_t nr_before, struct dfw_l4_block *l4,
+				 struct entry_changes *changes)
+{
+	uint32_t *numbers = arena_new(arena, uint32_t, classes->nr);
+	uint32_t *origins = arena_new(arena, uint32_t, classes->nr);
+	bool *is_taken = arena_new(arena, bool, nr_before);
+	uint32_t nr = nr_before;
+
+	is_taken[0] = true; /* by the values that are still in no set */
+	for (size_t i = 0; i + 1 < classes->nr_steps; i++) {
+		struct value_step *step = &classes->steps[i];
+		const uint32_t before =
+			l4[step->value / DFW_L4_BLOCK].classes[step->value % DFW_L4_BLOCK];
+
+		if (step->first) {
+			numbers[step->class] = is_taken[before] ? nr++ : before;
+			origins[numbers[step->class]] = before;
+			is_taken[before] = true;
+		}
+		step->class = numbers[step->class];
+		if (step->class == before)
+			continue;
+		*list_push(NULL, changes) = (struct entry_change){
+			step->value, step[1].value - step->value, step->class};
+		enter_step(step, l4);
+	}
+	return origins;
 }

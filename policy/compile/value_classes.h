@@ -46,4 +46,14 @@ struct value_classes {
 void value_classes_build(struct arena *arena, const struct value_sets *sets,
 			 struct dfw_l4_block *l4, struct value_classes *classes);
 
+/* Returns the index of the step that begins at this value. There must be one. */
+uint32_t value_classes_step(const struct value_classes *classes, uint32_t value);
+
+/* Numbers the classes after those in `l4`, which has `nr_before` classes that were built from some
+ * of the same sets. One piece of each keeps its number. The others get new ones, and are entered in
+ * `l4` and in *changes. Returns for each class, in the arena, the one that it was a piece of. */
+uint32_t *value_classes_renumber(struct arena *arena, struct value_classes *classes,
+				 uint32_t nr_before, struct dfw_l4_block *l4,
+				 struct entry_changes *changes);
+
 #endif

@@ -512,6 +512,15 @@ struct profile {
 /* Options for the compiler. Set them in a shallow copy of the policy, and keep that copy for as
  * long as the tables that were compiled from it. */
 struct compile_options {
+	/* The tables are only read, and never changed in place or installed. They get no spare
+	 * capacity and no hashes. */
+	bool fixed;
+	/* How rule sets refer to their rows, see <dfw/ruleset.h>. Tests compare the two forms. */
+	enum row_form {
+		ROWS_SMALLEST,
+		ROWS_BY_CLASS,
+		ROWS_BY_PART,
+	} row_form;
 	bool all_times; /* includes the timed rules that are not active now */
 	/* Builds no tables, but only fills in compiled.use, see quota_measure(). Every rule applies
 	 * to the first vport. */

@@ -675,6 +675,8 @@ static void code_default(struct model_codec *model, struct default_rule *rule)
 
 void codec_compile_options(struct codec *codec, struct policy *policy)
 {
+	codec_bool(codec, policy->options.fixed);
+	codec_number(codec, policy->options.row_form, ROWS_BY_PART);
 	codec_bool(codec, policy->options.all_times);
 	codec_bool(codec, policy->options.measures);
 	codec_number(codec, policy->options.measured_tier, policy->tiers.nr);

@@ -44,8 +44,8 @@ def table_kib(daemon, policy):
     ruleset = word_in(pins + "vports/a/config", 0, 8)  # struct dfw_vport_config: ruleset[DFW_IN]
     tables = word_in(pins + "rulesets", ruleset, 4)    # struct dfw_ruleset: tables
     inner = [word_in(pins + name, ruleset) for name in ("rule_infos", "row_refs", "row_chunks")]
-    inner += [word_in(pins + name, tables)
-              for name in ("addr_exact", "addr_prefix4", "addr_prefix", "l4_classes")]
+    shared = ("addr_exact", "addr_prefix4", "addr_prefix", "l4_classes", "class_parts")
+    inner += [word_in(pins + name, tables) for name in shared]
     return sum(bpftool("show", "id", str(one))["bytes_memlock"] for one in inner) / 1024
 
 

@@ -13,6 +13,7 @@
 #include "selftests/unit/policy_files.h"
 #include "selftests/support/classifier/rulegen.h"
 #include "common/base/util.h"
+#include "policy/language/model.h"
 
 #define HEADERS 20000
 
@@ -22,7 +23,8 @@ static size_t headers_for(size_t nr_rules)
 	return nr_rules > 10000 ? HEADERS / 10 : HEADERS;
 }
 
-static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, struct policy **policy)
+static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, enum row_form form,
+				struct policy **policy)
 {
 	_cleanup_free_ char *text = NULL;
 	struct policy_errors errors = {};
@@ -35,8 +37,10 @@ static struct compiled *compile(const struct rulegen_rule *rules, size_t nr, str
 	if (rulegen_text(rules, nr, &text) < 0)
 		abort();
 	*policy = must_parse(text);
-	if (*policy)
+	if (*policy) {
+		(*policy)->options.row_form = form;
 		policy_compile(*policy, &vport, 1, &compiled, &errors);
+	}
 	policy_errors_print(&errors, stdout);
 	policy_errors_free(&errors);
 	return compiled;
@@ -97,19 +101,20 @@ static bool compare(const struct compiled *compiled, const struct rulegen_rule *
 
 static void test_rules(const char *name, const struct rulegen_rule *rules, size_t nr)
 {
-	struct policy *policy = NULL;
-	struct compiled *compiled;
 	char title[160];
 
 	snprintf(title, sizeof(title), "%s: the kernel decides by %zu rules as a scan over them",
 		 name, nr);
 	TEST(title)
 	{
-		compiled = compile(rules, nr, &policy);
-		if (CHECK(compiled))
-			CHECK(compare(compiled, rules, nr));
-		compiled_free(compiled);
-		policy_free(policy);
+		for (enum row_form form = ROWS_BY_CLASS; form <= ROWS_BY_PART; form++) {
+			_cleanup_policy_ struct policy *policy = NULL;
+			struct compiled *compiled = compile(rules, nr, form, &policy);
+
+			if (CHECK(compiled))
+				CHECK(compare(compiled, rules, nr));
+			compiled_free(compiled);
+		}
 	}
 }
 

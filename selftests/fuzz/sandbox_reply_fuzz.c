@@ -74,23 +74,30 @@ static void use_policy(struct policy *policy, bool is_fragment)
 			policy_rule_serves(policy, rule.id, &packet);
 }
 
+struct change_reply {
+	struct compiled *compiled;
+	struct compiled_changes *changes;
+	size_t nr_rulesets;
+};
+
 static void code_changes(struct codec *codec, void *data)
 {
-	struct table_change *change = data;
+	struct change_reply *reply = data;
 
-	codec_table_changes(codec, change->compiled, change->changes);
+	codec_table_changes(codec, reply->compiled, reply->changes, reply->nr_rulesets);
 }
 
-static void try_change(const struct policy *policy, struct compiled *original,
-		       struct compiled *copy)
+/* Adds the rule sets of a quarantined vport. */
+static void try_change(struct compiled *original, struct compiled *copy)
 {
-	const struct policy_member member = {policy_nth_group(policy, 0), address, 121,
-					     DFW_SPACE_ALL};
+	const struct policy_vport new = {"new", &(struct policy_tag){POLICY_QUARANTINE, "yes"},
+					 .nr_tags = 1};
+	const size_t nr_rulesets = original->nr_rulesets;
 	struct compiled_changes made, decoded = {};
 
-	if (compiled_change_members(original, &member, 1, true, &made) == 0)
-		pass_reply(code_changes, &(struct table_change){original, .changes = &made},
-			   &(struct table_change){copy, .changes = &decoded}, NULL);
+	if (compiled_extend(original, &new, 1, &vport, 1, &made) == 0)
+		pass_reply(code_changes, &(struct change_reply){original, &made, nr_rulesets},
+			   &(struct change_reply){copy, &decoded, copy->nr_rulesets}, NULL);
 	compiled_changes_free(&made);
 	compiled_changes_free(&decoded);
 }
@@ -104,7 +111,7 @@ static void try_tables(const struct policy *policy, struct arena *arena)
 	policy_compile(policy, &vport, 1, &sent.compiled, &errors);
 	if (pass_reply(compile_job_code_reply, &sent, &received, arena) && sent.compiled &&
 	    received.compiled)
-		try_change(policy, sent.compiled, received.compiled);
+		try_change(sent.compiled, received.compiled);
 	compiled_free(sent.compiled);
 	compiled_free(received.compiled);
 }

@@ -33,7 +33,8 @@ void *__wrap_realloc(void *memory, size_t bytes)
 static const struct policy_file files[] = {
 	{"a.dfw",
 	 "include \"b.json\"\n"
-	 "web: allow in from office, fqdn example.org to tag app=web service http, ping\n"
+	 "web: allow in from office, vport new, fqdn example.org to tag app=web service http, "
+	 "ping\n"
 	 "rest: reject in from not 2001:db8::/32 dscp 46\n",
 	 0},
 	{"b.json",
@@ -50,13 +51,18 @@ static const struct policy_vport vport = {.name = "web1",
 					  .nr_addresses = 1,
 					  .here = true};
 
-static int add_member(const struct policy *policy, struct compiled *compiled)
+/* Adds the rule sets of a VM without tags, and then the VM, which has a prefix. */
+static int add_vport(struct compiled *compiled)
 {
-	struct policy_member member = {.group = policy_group(policy, "office")};
-	_cleanup_(compiled_changes_free) struct compiled_changes changes = {};
+	struct policy_prefix prefix = {address, .bits = 126};
+	const struct policy_vport new = {"new", .prefixes = &prefix, .nr_prefixes = 1};
+	_cleanup_(compiled_changes_free) struct compiled_changes extension = {}, changes = {};
+	const struct vports_change change = {.after = &new, .nr_after = 1};
+	int r;
 
-	prefix_parse("10.2.3.0/25", &member.address, &member.prefix_bits);
-	return compiled_change_members(compiled, &member, 1, true, &changes);
+	prefix.address.bytes[15] = 8;
+	r = compiled_extend(compiled, &new, 1, &vport, 1, &extension);
+	return r ?: compiled_change_vports(compiled, &change, &changes);
 }
 
 /* Returns the first error. */
@@ -71,7 +77,7 @@ static int use_all(void)
 
 	r = r ?: policy_compile(policy, &vport, 1, &before, &errors);
 	r = r ?: policy_compile(policy, &vport, 1, &after, &errors);
-	r = r ?: add_member(policy, after);
+	r = r ?: add_vport(after);
 	r = r ?: policy_diff(before, after, &vport, &diff);
 	r = r ?: policy_lint(policy, before, &vport, 1, NULL, 0, &lint);
 	if (r == 0)

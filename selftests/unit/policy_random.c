@@ -15,6 +15,7 @@
 #include "common/base/util.h"
 #include "policy/analyse/lookup.h"
 #include "policy/compile/evaluate.h"
+#include "selftests/support/classifier/in_place.h"
 
 /* ---- Random numbers -------------------------------------------------------------------------- */
 
@@ -1230,12 +1231,15 @@ static bool elements_fit(const struct elements *elements, const struct compiled 
 	return true;
 }
 
+static bool members_changed; /* since the compile, so that new sets would get the old ones */
+
 static int compile_anew(const struct policy *policy, struct compiled **compiled,
 			struct elements *elements)
 {
 	struct policy_errors errors;
 	int r;
 
+	members_changed = false;
 	compiled_free(*compiled);
 	list_random_vports();
 	for (int i = 0; i < model.nr_members; i++)
@@ -1249,14 +1253,15 @@ static int compile_anew(const struct policy *policy, struct compiled **compiled,
 	return r;
 }
 
-static size_t in_place, anew, vports_in_place;
+static size_t in_place, anew, vports_in_place, extended;
 
 static int change_member(const struct policy *policy, struct compiled *compiled, bool in, int i,
 			 struct compiled_changes *changes)
 {
 	const struct policy_member member = member_of(policy, i);
-	int r = compiled_change_members(compiled, &member, 1, in, changes);
+	int r = set_member_change(compiled, &member, in, changes);
 
+	members_changed = true;
 	if (!in)
 		model.members[i] = model.members[--model.nr_members];
 	return r;
@@ -1317,8 +1322,35 @@ static void random_vport_change(void)
 	}
 }
 
+/* Adds the rule sets that list[i] lacks. No verdict of the others may change meanwhile. */
+static int extend(struct compiled *compiled, size_t i, const struct vports_change *change,
+		  struct elements *elements, struct watch *watch)
+{
+	_cleanup_(compiled_changes_free) struct compiled_changes changes = {};
+	size_t watched[WATCHED];
+	int r;
+
+	if (members_changed)
+		return -ENOTSUP;
+	for (int k = 0; k < watch->nr; k++)
+		watched[k] = (size_t)(watch->rulesets[k] - compiled->rulesets);
+	r = compiled_extend(compiled, &list[i], 1, change->before, change->nr_before, &changes);
+	if (r < 0)
+		return r;
+	for (int k = 0; k < watch->nr; k++)
+		watch->rulesets[k] = &compiled->rulesets[watched[k]];
+	if (!write_changes(elements, compiled, &changes, watch))
+		return -EIO;
+	for (int k = 0; k < watch->nr; k++)
+		if (verdict(watch, k, compiled, elements) != watch->before[k])
+			return -EIO;
+	extended++;
+	return 0;
+}
+
 /* Gives the change all vports, so that those which stay must cancel out. */
-static int change_vports(struct compiled *compiled, struct compiled_changes *changes)
+static int change_vports(struct compiled *compiled, struct compiled_changes *changes,
+			 struct elements *elements, struct watch *watch)
 {
 	static struct random_vport old[MAX_VPORTS];
 	static struct policy_vport before[MAX_VPORTS];
@@ -1341,11 +1373,16 @@ static int change_vports(struct compiled *compiled, struct compiled_changes *cha
 		abort();
 	compiled->nr_vports = 0;
 	for (size_t i = 0; i < change.nr_after && r == 0; i++) {
+		struct compiled_vport *fit = &compiled->vports[compiled->nr_vports];
+
 		if (!list[i].here)
 			continue;
-		compiled->vports[compiled->nr_vports].vport = i;
-		r = compiled_fit_vports(compiled, &list[i], 1,
-					&compiled->vports[compiled->nr_vports++]);
+		fit->vport = i;
+		compiled->nr_vports++;
+		r = compiled_fit_vports(compiled, &list[i], 1, fit);
+		if (r == -ENOENT)
+			r = extend(compiled, i, &change, elements, watch)
+				    ?: compiled_fit_vports(compiled, &list[i], 1, fit);
 	}
 	r = r ?: compiled_change_vports(compiled, &change, changes);
 	vports_in_place += r == 0;
@@ -1361,10 +1398,10 @@ static bool change_once(const char *text, const struct policy *policy, struct co
 	int r;
 
 	begin_watch(&watch, *compiled, elements);
-	if (chance(60)) {
+	if (chance(45)) {
 		r = random_member_change(policy, *compiled, &changes);
 	} else {
-		r = change_vports(*compiled, &changes);
+		r = change_vports(*compiled, &changes, elements, &watch);
 	}
 	if (r == -ENOTSUP || r == -ENOSPC) {
 		anew++;
@@ -1444,6 +1481,9 @@ static int run(uint64_t seed)
 	} else {
 		policy_errors_free(&errors);
 		policy = reformed(policy, seed);
+		members_changed = false;
+		if (policy && seed % 2)
+			policy_use_parts(policy);
 		result = policy &&
 			 policy_compile(policy, list, (size_t)nr_vports, &compiled, &errors) == 0 &&
 			 compare(text, compiled, 200) && change(text, policy, &compiled) &&
@@ -1484,7 +1524,7 @@ int main(int argc, char **argv)
 		CHECK(wrong == 0);
 		CHECK(nr < 100 || refused < nr / 3);
 		CHECK(nr < 100 || in_place > nr);
-		CHECK(nr < 100 || vports_in_place > 0);
+		CHECK(nr < 100 || (vports_in_place > 0 && extended > nr / 4));
 	}
 	return check_done();
 }

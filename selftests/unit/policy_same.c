@@ -288,14 +288,21 @@ static void compare_tables(struct world *world, const struct compiled *tables)
 static bool retag(struct world *world, struct compiled *tables, size_t n)
 {
 	const struct policy_vport before = world->vports[n], tagged = random_vport(n);
-	struct policy_vport *after = &world->vports[n];
+	struct policy_vport *after = &world->vports[n], present[VPORTS];
 	struct compiled_changes changes = {};
 	int r = 0;
 
+	memcpy(present, world->vports, sizeof(present));
 	after->tags = tagged.tags;
 	after->nr_tags = tagged.nr_tags;
 	if (after->here)
 		r = compiled_fit_vports(tables, after, 1, &tables->vports[n]);
+	if (r == -ENOENT) {
+		r = compiled_extend(tables, after, 1, present, VPORTS, &changes);
+		compiled_changes_free(&changes);
+		if (r == 0)
+			r = compiled_fit_vports(tables, after, 1, &tables->vports[n]);
+	}
 	if (r == 0)
 		r = compiled_change_vports(tables, &(struct vports_change){&before, 1, after, 1},
 					   &changes);

@@ -251,7 +251,8 @@ static struct group_prefix random_prefix(uint32_t bits)
 static const char *random_policy(struct arena *arena)
 {
 	const char *text = "group a { }\ngroup b { }\ngroup c { 10.0.3.7-10.0.3.90 }\n"
-			   "a: allow in from a\nb: drop in from b, tag app\nc: allow out to c\n";
+			   "a: allow in from a\nb: drop in from b, tag app\nc: allow out to c\n"
+			   "late: allow in from 10.0.1.0/25, c to tag app=late service tcp 7-70\n";
 
 	for (int i = 0; i < 12; i++) {
 		const struct group_prefix prefix = random_prefix(120 + below(9));
@@ -310,21 +311,26 @@ static void write_state(FILE *out, const struct compiled *compiled,
 		write_entry(out, &entry->address, entry->prefix_bits, entry->class);
 }
 
-enum change_kind { LIST_GROWS, PREFIX_JOINS, VPORT_STARTS, CHANGE_KINDS };
+enum change_kind { LIST_GROWS, PREFIX_JOINS, VPORT_STARTS, RULES_COME, CHANGE_KINDS };
 
 static int make_change(int place, enum change_kind kind, const struct group_prefix *prefix,
 		       struct compiled_changes *changes)
 {
-	const struct policy_member member = {
-		policy_group(policies[place], groups[prefix->bits % 3]), prefix->address,
-		prefix->bits, DFW_SPACE_ALL};
-	const struct policy_vport vport = {"new", &(struct policy_tag){"app", "web"}, 1,
-					   &prefix->address, .nr_addresses = 1};
+	const struct policy_prefix owned = {prefix->address, .bits = (uint8_t)prefix->bits};
+	struct policy_vport vport = {"new", &(struct policy_tag){"app", "web"}, 1, &prefix->address,
+				     .nr_addresses = 1};
 
 	if (kind == LIST_GROWS)
 		return compiled_follow_list(tables[place], changes);
-	if (kind == PREFIX_JOINS)
-		return compiled_change_members(tables[place], &member, 1, true, changes);
+	if (kind == RULES_COME) {
+		vport.tags = &(struct policy_tag){"app", "late"};
+		return compiled_extend(tables[place], &vport, 1, NULL, 0, changes);
+	}
+	if (kind == PREFIX_JOINS) {
+		vport.nr_addresses = 0;
+		vport.prefixes = &owned;
+		vport.nr_prefixes = 1;
+	}
 	return compiled_change_vports(
 		tables[place], &(struct vports_change){.after = &vport, .nr_after = 1}, changes);
 }

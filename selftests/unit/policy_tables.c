@@ -9,6 +9,7 @@
 #include "selftests/unit/policy_files.h"
 #include "common/base/util.h"
 #include "policy/analyse/lookup.h"
+#include "selftests/support/classifier/in_place.h"
 
 static struct dfw_addr addr(const char *text)
 {
@@ -147,7 +148,7 @@ static void test_addresses(void)
 			world_make("r: allow in from tag app=none", vports, 3);
 
 		CHECK(ruleset(&world, 0, DFW_IN)->header.nr_rules == 1);
-		CHECK(ruleset(&world, 0, DFW_IN)->header.nr_classes[DFW_DIM_REMOTE] > 1);
+		CHECK(ruleset(&world, 0, DFW_IN)->header.nr_parts[DFW_DIM_REMOTE] > 1);
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.9.9.9", "10.0.0.1", true), "default in");
 	}
 	TEST("0.0.0.0/0 is all of IPv4 and ::/0 all of IPv6")
@@ -307,7 +308,7 @@ static void test_rules(void)
 		CHECK(header->base[DFW_DIM_LOCAL_OWN] == DFW_DIM_UNUSED);
 		CHECK(header->base[DFW_DIM_LOCAL_FOREIGN] == DFW_DIM_NOTHING);
 		CHECK(header->base[DFW_DIM_SOURCE_PORT] == DFW_DIM_UNUSED);
-		CHECK(header->nr_classes[DFW_DIM_L4] == 2);
+		CHECK(header->base[DFW_DIM_L4] == 0 && world.compiled->nr_l4_classes == 2);
 	}
 	TEST("rows with equal bits are stored once")
 	{
@@ -334,7 +335,7 @@ static int change(struct world *world, const char *group, const char *prefix, bo
 
 	if (!member.group || prefix_parse(prefix, &member.address, &member.prefix_bits) < 0)
 		abort();
-	r = compiled_change_members(world->compiled, &member, 1, in, &changes);
+	r = set_member_change(world->compiled, &member, in, &changes);
 	compiled_changes_free(&changes);
 	return r;
 }
@@ -358,13 +359,6 @@ static void test_changes(void)
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.1.1.2", "10.0.0.1", true), "default in");
 		CHECK(change(&world, "g", "10.1.1.1", false) == 0);
 		CHECK_TEXT(decides(&world, 0, DFW_IN, "10.1.1.1", "10.0.0.1", true), "default in");
-	}
-	TEST("a group that has vports only is not made one of addresses in place")
-	{
-		_cleanup_world_ struct world world =
-			world_make("group g { tag app=web }\nr: allow in from g", vports, 1);
-
-		CHECK(change(&world, "g", "10.1.1.1", true) == -ENOTSUP);
 	}
 	TEST("a member that the policy names stays when it is added and removed at run time")
 	{

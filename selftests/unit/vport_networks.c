@@ -13,6 +13,7 @@
 #include "common/base/json.h"
 #include "policy/analyse/lookup.h"
 #include "selftests/unit/policy_files.h"
+#include "selftests/support/classifier/in_place.h"
 
 #define POLICY                                                        \
 	"default in drop\ndefault out allow\n"                        \
@@ -228,7 +229,7 @@ static bool change_member(void)
 		member->space = below(4) ? space_of(below(TENANTS)) : DFW_SPACE_ALL;
 		prefix_parse(json_string_value(text), &member->address, &member->prefix_bits);
 	}
-	return compiled_change_members(compiled, member, 1, in, &changes) == 0;
+	return set_member_change(compiled, member, in, &changes) == 0;
 }
 
 static bool change_randomly(bool trunks)

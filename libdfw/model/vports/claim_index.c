@@ -102,6 +102,25 @@ void claim_index_remove(struct claim_index *index, const struct claim_key *keys,
 	}
 }
 
+struct key_visit {
+	void (*each)(const struct claim_key *key, void *data);
+	void *data;
+};
+
+static void visit_key(const void *node, VISIT when, void *data)
+{
+	const struct key_visit *visit = data;
+
+	if (when == postorder || when == leaf)
+		visit->each(*(const struct claim_key *const *)node, visit->data);
+}
+
+void claim_index_each(const struct claim_index *index,
+		      void (*each)(const struct claim_key *key, void *data), void *data)
+{
+	twalk_r(index->root, visit_key, &(struct key_visit){each, data});
+}
+
 const struct claim_key *claim_index_any(const struct claim_index *index)
 {
 	if (!index->root)

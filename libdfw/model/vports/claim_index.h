@@ -50,6 +50,9 @@ size_t claims_of_vport(const struct policy_vport *vport, const uint8_t uuid[16],
 void claim_index_add(struct claim_index *index, const struct claim_key *keys, size_t nr);
 /* Removes keys that were added. */
 void claim_index_remove(struct claim_index *index, const struct claim_key *keys, size_t nr);
+/* Calls `each` for every key. It must not change the index. */
+void claim_index_each(const struct claim_index *index,
+		      void (*each)(const struct claim_key *key, void *data), void *data);
 /* Returns any key of the index, or NULL if it is empty. */
 const struct claim_key *claim_index_any(const struct claim_index *index);
 

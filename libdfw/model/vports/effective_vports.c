@@ -202,6 +202,24 @@ int effective_vports_take(struct effective_vports *installed, struct resolution 
 	return 0;
 }
 
+static void list_owner(const struct claim_key *key, void *data)
+{
+	const struct effective_vport *owner = key->owner;
+	struct policy_vport **next = data;
+
+	if (key == &owner->keys[0])
+		*(*next)++ = owner->vport;
+}
+
+struct policy_vport *effective_vports_list(const struct effective_vports *installed)
+{
+	struct policy_vport *vports = calloc(installed->nr + 1, sizeof(*vports)), *next = vports;
+
+	if (vports)
+		claim_index_each(&installed->index, list_owner, &next);
+	return vports;
+}
+
 void effective_vports_free(struct effective_vports *installed)
 {
 	const struct claim_key *key;

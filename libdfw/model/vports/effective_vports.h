@@ -26,6 +26,9 @@ struct effective_vports {
 /* Frees all effective vports, and leaves none. */
 void effective_vports_free(struct effective_vports *installed);
 
+/* Returns a malloc'd list of all installed->nr vports, which points into them. NULL: no memory. */
+struct policy_vport *effective_vports_list(const struct effective_vports *installed);
+
 /* The vports of a cluster, as they are after a change. */
 struct vport_change {
 	const struct policy *policy;

@@ -29,6 +29,7 @@ void host_begin(void)
 	HOST_LOADED(addr_spaces);
 	HOST_LOADED(addr_list);
 	HOST_LOADED(l4_classes);
+	HOST_LOADED(class_parts);
 	HOST_MAP(staged_rulesets);
 	HOST_MAP(disagreements);
 	HOST_OUTER(limits);
