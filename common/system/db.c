@@ -18,6 +18,8 @@
 /* When the write-ahead log has this many pages, it is copied into the main file and starts over. */
 #define CHECKPOINT_PAGES   128
 #define DEFERRED_PAGES_MAX 4096
+#define RESTORE_STEP_PAGES 2048
+#define RESTORE_STARTS	   10
 /* With less free space than this, the disk counts as full. */
 #define FREE_BYTES_MIN (64 << 10)
 
@@ -1029,9 +1031,11 @@ int db_set_aside(const char *path)
 
 /* ---- Backups --------------------------------------------------------------------------------- */
 
-int db_restore(struct db *db, struct db *from)
+/* SQLite starts over whenever `from` changes between two steps. */
+static int restore_pages(struct db *db, struct db *from, int pages_at_once)
 {
 	sqlite3_backup *backup;
+	int64_t pages = 0;
 	int code, r = prepare_to_write(db, DB_WRITE);
 
 	if (r < 0)
@@ -1039,28 +1043,35 @@ int db_restore(struct db *db, struct db *from)
 	backup = sqlite3_backup_init(db->sqlite, "main", from->sqlite, "main");
 	if (!backup)
 		return check(db, sqlite3_errcode(db->sqlite));
-	code = sqlite3_backup_step(backup, -1);
+	do {
+		code = sqlite3_backup_step(backup, pages_at_once);
+		pages += pages_at_once;
+		if (code == SQLITE_OK && pages / RESTORE_STARTS > sqlite3_backup_pagecount(backup))
+			code = SQLITE_BUSY;
+	} while (code == SQLITE_OK);
 	sqlite3_backup_finish(backup);
 	if (code == SQLITE_DONE)
 		db->version = from->version;
 	return check(db, code);
 }
 
-/* Inserts the remaining rows of a query into a table that has the same columns. */
-static int insert_rows(struct db *db, const char *table, struct db_query *rows)
+int db_restore(struct db *db, struct db *from)
 {
-	const int nr_columns = sqlite3_column_count(rows->statement);
-	_cleanup_arena_ struct arena arena = {};
-	const char *sql = arena_printf(&arena, "INSERT INTO %s VALUES (?", table);
-	sqlite3_stmt *insert = NULL;
-	int r;
+	return restore_pages(db, from, -1);
+}
 
-	for (int i = 1; i < nr_columns; i++)
-		sql = arena_printf(&arena, "%s, ?", sql);
-	sql = arena_printf(&arena, "%s)", sql);
-	r = check(db, sqlite3_prepare_v2(db->sqlite, sql, -1, &insert, NULL));
+int db_restore_in_steps(struct db *db, struct db *from)
+{
+	return restore_pages(db, from, RESTORE_STEP_PAGES);
+}
+
+static int insert_rows(struct db *db, const char *sql, struct db_query *rows)
+{
+	sqlite3_stmt *insert = NULL;
+	int r = check(db, sqlite3_prepare_v2(db->sqlite, sql, -1, &insert, NULL));
+
 	while (r == 0 && db_next(rows)) {
-		for (int i = 0; r == 0 && i < nr_columns; i++) {
+		for (int i = 0; r == 0 && i < sqlite3_column_count(rows->statement); i++) {
 			const sqlite3_value *value = sqlite3_column_value(rows->statement, i);
 
 			r = check(db, sqlite3_bind_value(insert, i + 1, value));
@@ -1075,11 +1086,24 @@ static int insert_rows(struct db *db, const char *table, struct db_query *rows)
 	return rows->error;
 }
 
+int db_copy_rows(struct db *db, struct db *from, const char *select, const char *insert)
+{
+	_cleanup_query_ struct db_query rows = db_query(from, select);
+	int r = db->error;
+
+	if (r == 0)
+		r = insert_rows(db, insert, &rows);
+	if (r < 0 && db->depth > 0)
+		db->error = r;
+	return r;
+}
+
 static int replace_rows(struct db *db, struct db *from, const char *table)
 {
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_query_ struct db_query rows =
 		db_query(from, arena_printf(&arena, "SELECT * FROM %s", table));
+	const char *sql = arena_printf(&arena, "INSERT INTO %s VALUES (?", table);
 	int r;
 
 	if (rows.error < 0)
@@ -1087,7 +1111,9 @@ static int replace_rows(struct db *db, struct db *from, const char *table)
 	r = db_run(db, arena_printf(&arena, "DELETE FROM %s", table));
 	if (r < 0)
 		return r;
-	return insert_rows(db, table, &rows);
+	for (int i = 1; i < sqlite3_column_count(rows.statement); i++)
+		sql = arena_printf(&arena, "%s, ?", sql);
+	return insert_rows(db, arena_printf(&arena, "%s)", sql), &rows);
 }
 
 int db_copy_table(struct db *db, struct db *from, const char *table)

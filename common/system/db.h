@@ -200,6 +200,12 @@ int db_backup(struct db *db, struct db **copy);
 int db_to_image(struct db *db, char **image, size_t *bytes);
 /* Replaces the whole content of `db` by that of `from`, in one transaction. */
 int db_restore(struct db *db, struct db *from);
+/* Like db_restore(), for a `from` that has a rollback journal. It is locked only for moments, so
+ * that its writer need not wait. -EBUSY: it has changed too often meanwhile. */
+int db_restore_in_steps(struct db *db, struct db *from);
+/* Runs the statement `insert` in `db` for each row that `select` gives in `from`, with the row's
+ * columns as its parameters. A failure fails the caller's transaction. */
+int db_copy_rows(struct db *db, struct db *from, const char *select, const char *insert);
 /* Replaces the rows of one table by those of `from`, in their order. */
 int db_copy_table(struct db *db, struct db *from, const char *table);
 

@@ -2,8 +2,8 @@
 /*
  * backup, restore. A backup is a tar archive, compressed by gzip, whose checksum shows damage:
  *
- *	state/		the instance's state folder, without the flow log. Its databases are
- *			consistent copies from SQLite's online backup.
+ *	state/		the instance's state folder. Its databases are consistent copies from
+ *			SQLite's online backup.
  *	dfwd.conf	dfwd's configuration, if there is one
  */
 #include <fcntl.h>
@@ -15,6 +15,8 @@
 #include "libdfw/control/request.h"
 #include "libdfw/model/state_format.h"
 #include "ops/rpc/instance.h"
+#include "ops/flows/flow_log.h"
+#include "libdfw/store/flow_db.h"
 #include "libdfw/store/recovery.h"
 #include "libdfw/store/sync_db.h"
 #include "ctl/ca/cluster_folder.h"
@@ -31,7 +33,6 @@
 #define REPORT_POLL_MS 100
 #define TRIES	       10
 #define CONFIG_BYTES   (1 << 20)
-#define FLOWS	       "flows.db" /* the flow log: large, and always changing */
 
 static const char *config_of(const char *instance, char path[PATH_MAX])
 {
@@ -97,6 +98,39 @@ static int copy_databases(const char *state, const char *scratch)
 	return copy_database(state_db, path_in(scratch, "state/" STATE_DB_FILE, path));
 }
 
+/* A query makes dfwd write the flows that it has only in memory. */
+static void flush_flow_log(const char *instance)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct dfw_context here = {.instance = instance,
+					 .local = true,
+					 .reply = arena_take_json(&arena, json_object())};
+	const struct flow_log_arguments latest = {.selection.ago_ms = 1000, .limit = 1};
+	struct flow_log_result result;
+
+	log_set_level(LOG_CRIT); /* dfwd need not run */
+	operation_invoke(flow_history, &here, &arena, &latest, &result);
+	log_set_level(LOG_INFO);
+	failure_forget();
+}
+
+/* Returns false if there is a flow log that cannot be copied. The rest is still worth a backup. */
+static bool copy_flow_log(const char *instance, const char *state, const char *scratch)
+{
+	char path[PATH_MAX], copy[PATH_MAX];
+	int r;
+
+	flush_flow_log(instance);
+	r = flow_db_back_up(path_in(state, FLOW_DB_FILE, path),
+			    path_in(scratch, "state/" FLOW_DB_FILE, copy));
+	if (r == 0 || r == -ENOENT)
+		return true;
+	db_remove(copy);
+	print_error("the backup lacks the flow history: %s: %s", path,
+		    r == -EBADMSG ? "it is damaged" : strerror(-r));
+	return false;
+}
+
 /* Returns the exit status of tar, which is 1 if a file has changed meanwhile. */
 static int write_archive(const char *instance, const char *state, const char *scratch, int fd)
 {
@@ -109,7 +143,7 @@ static int write_archive(const char *instance, const char *state, const char *sc
 	return tool_run(WORDS("tar", "--create", "--sort=name", "--gzip", "--file=-",
 			      "--absolute-names", "--hard-dereference", "--warning=no-file-changed",
 			      "--warning=no-file-removed", ("--exclude=./" PREVIOUS),
-			      ("--exclude=./" FLOWS "*"), ("--exclude=./" STATE_DB_FILE "*"),
+			      ("--exclude=./" FLOW_DB_FILE "*"), ("--exclude=./" STATE_DB_FILE "*"),
 			      ("--exclude=./" STATE_DB_MARK), "--exclude=./sync",
 			      "--transform=s,^/.*,dfwd.conf,;s,^\\.,state,", "--directory", scratch,
 			      "state", "--directory", state, ".", real),
@@ -122,6 +156,7 @@ static enum exit_status run_backup(const struct invocation *call)
 	const char *name = given_argument(call);
 	_cleanup_close_ int fd = -1;
 	char state[PATH_MAX], scratch[PATH_MAX];
+	enum exit_status status = EXIT_DONE;
 	struct stat old;
 	int r;
 
@@ -138,6 +173,8 @@ static enum exit_status run_backup(const struct invocation *call)
 	if (!mkdtemp(scratch))
 		return failed_at(name, -errno);
 	r = copy_databases(state, scratch);
+	if (r == 0 && !copy_flow_log(call->instance, state, scratch))
+		status = EXIT_INCOMPLETE;
 	for (int tries = 0; r >= 0 && tries < TRIES; tries++) {
 		r = write_archive(call->instance, state, scratch, fd);
 		if (r != 1)
@@ -151,9 +188,10 @@ static enum exit_status run_backup(const struct invocation *call)
 	if (r < 0)
 		return failed_at(name, r);
 	if (directory_has(state, "ca/ca.key"))
-		return print_backup(call, true,
-				    "this host's state and the cluster's CA; keep it secret");
-	return print_backup(call, false, "this host's state; keep it secret");
+		print_backup(call, true, "this host's state and the cluster's CA; keep it secret");
+	else
+		print_backup(call, false, "this host's state; keep it secret");
+	return status;
 }
 
 /* ---- restore --------------------------------------------------------------------------------- */
@@ -342,7 +380,7 @@ static enum exit_status merge_with_present(const struct invocation *call, const 
 /* Links the present flow log, with the journal of an interrupted write, into the restored state. */
 static int keep_flow_log(const char *live, const char *state)
 {
-	static const char *const files[] = {FLOWS, FLOWS "-journal"};
+	static const char *const files[] = {FLOW_DB_FILE, FLOW_DB_FILE "-journal"};
 	char from[PATH_MAX], to[PATH_MAX];
 
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
@@ -351,6 +389,29 @@ static int keep_flow_log(const char *live, const char *state)
 			return -errno;
 	}
 	return 0;
+}
+
+/* Of two flow logs that overlap, the one that ends later stays. A present one that began after the
+ * backup, as on a new disk, is appended to the backup's. */
+static int merge_flow_logs(const char *live, const char *state)
+{
+	char present[PATH_MAX], saved[PATH_MAX];
+	int64_t since, until, saved_since, saved_until;
+	int r;
+
+	if (flow_db_period(path_in(state, FLOW_DB_FILE, saved), &saved_since, &saved_until) < 0)
+		return keep_flow_log(live, state);
+	r = flow_db_period(path_in(live, FLOW_DB_FILE, present), &since, &until);
+	if (r == -ENOENT || r == -EBADMSG)
+		return 0;
+	if (r == 0 && until < saved_until)
+		return 0;
+	if (r < 0 || since < saved_until || since == saved_since)
+		return keep_flow_log(live, state);
+	r = flow_db_append(saved, present, LOSS_AWAY);
+	if (r == -EBADMSG)
+		return 0;
+	return r;
 }
 
 static enum exit_status restore_state(const struct invocation *call, const char *folder,
@@ -365,7 +426,7 @@ static enum exit_status restore_state(const struct invocation *call, const char 
 		return status;
 	if (chmod(state, 0711) < 0)
 		return failed_at(state, -errno);
-	r = keep_flow_log(live, state);
+	r = merge_flow_logs(live, state);
 	if (r == 0)
 		r = replace_folder(state, live, path_in(live, PREVIOUS, previous));
 	if (r < 0)
@@ -454,10 +515,12 @@ const struct command backup_command = {
 	.audited = true,
 	.argument = {BACKUP_ARGUMENT},
 	.help = "back up this host's state and configuration to a file",
-	.details = "The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
-		   "and the state folder: vports, policies and their history, the host's key, and "
-		   "the cluster's CA if it is on this host. The daemons can keep running. The flow "
-		   "log is not included, and a restore keeps the current one.",
+	.details =
+		"The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
+		"and the state folder: vports, policies and their history, the flow history, the "
+		"host's key, and "
+		"the cluster's CA if it is on this host. The daemons can keep running. If the flow "
+		"history cannot be read, the rest is saved, and the exit status is 4.",
 	.signature = signature_of_backup_result,
 	.run = run_backup,
 };
@@ -475,7 +538,8 @@ const struct command restore_command = {
 		"State that is newer than the backup takes precedence, and is listed. If the disk "
 		"still has an intact later state of this host, its vports, policy, blocks and "
 		"tokens stay. Otherwise a member of a cluster gets them from the other hosts when "
-		"its daemons start. Until then its VMs are blocked, and it accepts no login.\n"
+		"its daemons start. Until then its VMs are blocked, and it accepts no login. If "
+		"neither tells which tokens were revoked, all are suspended: see `token resume`.\n"
 		"If the host's own vport would then enforce the backup's policy and blocks, the "
 		"restore needs --force=lockout: they may no longer admit you.\n"
 		"The host waits for one host that was not restored, or else for all hosts. "

@@ -323,24 +323,37 @@ static void merge_policies(struct merge *merge)
 	}
 }
 
-/* Keeps the present API tokens, so that revoked ones stay revoked. If they are damaged, the
- * backup's are dropped too, except in a cluster, whose log has the revocations. On a new disk the
- * backup's tokens stay. */
+/* An intact host that still enforces is as up to date as after a restart of its daemons. */
+static bool must_catch_up(const struct merge *merge)
+{
+	return is_in_cluster(&merge->restored) && !(merge->continues && merge->kernel_enforces);
+}
+
+static bool knows_tokens(const struct host_state *state)
+{
+	return !state->is_stale && has_intact_table(state, "tokens") &&
+	       has_intact_table(state, "suspended_tokens") &&
+	       (saved_tokens_ever(state->db) || is_in_cluster(state));
+}
+
+/* The present API tokens stay. Those that only the backup has were revoked, if the present state
+ * descends from it, and are suspended otherwise. All of a member's are suspended until another host
+ * has told it of later revocations. */
 static void merge_tokens(struct merge *merge)
 {
-	const struct host_state *present = &merge->present;
+	const bool is_known = knows_tokens(&merge->present);
+	struct db *db = merge->restored.db;
 
-	if (!present->is_stale && has_intact_table(present, "tokens")) {
-		if (saved_tokens_ever(present->db) || is_in_cluster(present))
-			saved_tokens_copy(merge->restored.db, present->db);
-		return;
-	}
-	if (is_in_cluster(&merge->restored) || !directory_has(present->folder, STATE_DB_MARK))
-		return;
-	db_run(merge->restored.db, "DELETE FROM tokens");
-	if (db_changes(merge->restored.db) > 0)
-		add_to_report(merge, "the backup's tokens are dropped, since the record of later "
-				     "revocations is lost; `dfwctl token add` makes new ones");
+	if (is_known && merge->continues)
+		suspended_tokens_clear(db);
+	else
+		saved_tokens_suspend(db);
+	if (is_known)
+		saved_tokens_copy(db, merge->present.db);
+	if (must_catch_up(merge))
+		saved_tokens_suspend(db);
+	else if (suspended_tokens_exist(db))
+		add_to_report(merge, TOKENS_SUSPENDED_TEXT);
 }
 
 /* The present quarantines stay. Those of the backup return, unless the present state descends from
@@ -379,14 +392,12 @@ static void merge_audit_log(struct merge *merge)
 /* Saves the report, and makes dfwd block a member's VMs until it has caught up with its cluster. */
 static void begin_recovery(struct merge *merge)
 {
-	/* An intact host that still enforces is as up to date as after a restart of its daemons. */
-	const bool is_current = merge->continues && merge->kernel_enforces;
 	struct db *db = merge->restored.db;
 	json_t *vports = merge->restored.vports;
 
 	if (merge->keeps_vports)
 		vports = merge->present.vports;
-	if (is_in_cluster(&merge->restored) && !is_current)
+	if (must_catch_up(merge))
 		state_set(db, SETTING_RECOVERY_PENDING, json, &vports);
 	else
 		state_unset(db, SETTING_RECOVERY_PENDING);

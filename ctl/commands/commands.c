@@ -107,6 +107,7 @@
 	X(token_add)    \
 	X(token_list)   \
 	X(token_revoke) \
+	X(token_resume) \
 	X(api_start)    \
 	X(api_stop)     \
 	X(api_certificate)

@@ -84,3 +84,24 @@ const struct command token_revoke_command = {
 	.operation = "token-revoke",
 	.print = print_revoked_stub,
 };
+
+static enum exit_status print_resumed(const struct invocation *call,
+				      const struct resumed_tokens *result)
+{
+	(void)call;
+	list_for_each (id, &result->resumed)
+		printf("token %s: valid again\n", *id);
+	return EXIT_DONE;
+}
+RESULT_PRINTER(token_resume, print_resumed);
+
+const struct command token_resume_command = {
+	.name = "token resume",
+	.argument = {.name = "NAME|ID",
+		     .help = "a user, for all of their tokens; or one token",
+		     .check = check_utf8},
+	.details = "A restore suspends the backup's tokens if nothing tells which of them were "
+		   "revoked later. Run this on the restored host for those that were not.",
+	.operation = "token-resume",
+	.print = print_resumed_stub,
+};

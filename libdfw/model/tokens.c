@@ -13,8 +13,8 @@ ENUM_DEFINE(user_role, [USER_PROXY] = "proxy", [USER_VIEWER] = "viewer", [USER_E
 	    [USER_OPERATOR] = "operator");
 ENUM_DEFINE(login_method, [LOGIN_BY_TOKEN] = "token", [LOGIN_BY_CERTIFICATE] = "certificate",
 	    [LOGIN_BY_SSO] = "sso", [LOGIN_BY_OIDC] = "oidc");
-ENUM_DEFINE(
-	token_state, [TOKEN_VALID] = "valid", [TOKEN_EXPIRED] = "expired", [TOKEN_VOID] = "void");
+ENUM_DEFINE(token_state, [TOKEN_VALID] = "valid", [TOKEN_EXPIRED] = "expired",
+	    [TOKEN_VOID] = "void", [TOKEN_SUSPENDED] = "suspended");
 RECORD_DEFINE(stored_token, STORED_TOKEN_FIELDS);
 MAP_DEFINE(stored_token);
 RECORD_DEFINE(token_update, TOKEN_UPDATE_FIELDS);

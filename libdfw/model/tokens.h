@@ -11,10 +11,13 @@
 
 #define TOKENS_MAX	 1024
 #define TOKENS_FULL_TEXT "there are 1024 tokens already: revoke some"
-#define TOKEN_KIND	 "token" /* the kind of a token's entries in the cluster log */
-#define TOKEN_PREFIX	 "dfw_"	 /* a token is "dfw_ID_SECRET" */
-#define TOKEN_ID_LEN	 16	 /* hexadecimal digits */
-#define TOKEN_HASH_LEN	 64	 /* hexadecimal digits of a hash, and of a secret */
+#define TOKENS_SUSPENDED_TEXT                                                                   \
+	"tokens are suspended, since they may have been revoked after the backup: see `dfwctl " \
+	"token list`, and `token resume`"
+#define TOKEN_KIND     "token" /* the kind of a token's entries in the cluster log */
+#define TOKEN_PREFIX   "dfw_"  /* a token is "dfw_ID_SECRET" */
+#define TOKEN_ID_LEN   16      /* hexadecimal digits */
+#define TOKEN_HASH_LEN 64      /* hexadecimal digits of a hash, and of a secret */
 
 enum user_role {
 	/* a reverse proxy that authenticates users; has no rights, so 0 is a safe default */
@@ -51,7 +54,7 @@ MAP_DECLARE(stored_token);
 	F(boolean, replaces, OPERATOR, "all tokens but the added ones end")
 RECORD_DECLARE(token_update, TOKEN_UPDATE_FIELDS);
 
-enum token_state { TOKEN_VALID, TOKEN_EXPIRED, TOKEN_VOID };
+enum token_state { TOKEN_VALID, TOKEN_EXPIRED, TOKEN_VOID, TOKEN_SUSPENDED };
 ENUM_DECLARE(token_state);
 
 /* Writes the SHA-256 of the bytes to `text` in hexadecimal, and returns it. */

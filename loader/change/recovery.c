@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "libdfw/store/recovery.h"
+#include "libdfw/store/tokens.h"
 #include "libdfw/model/state_file.h"
 #include "loader/change/enforce.h"
 #include "common/base/json.h"
@@ -235,7 +236,7 @@ int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 
 /* ---- The end --------------------------------------------------------------------------------- */
 
-int recovery_end(struct vports *vports, const struct string_list *sentences)
+int recovery_end(struct vports *vports, const struct recovery_summary *summary)
 {
 	_cleanup_json_ json_t *now = present_vports(vports);
 	_cleanup_transaction_ struct db_transaction transaction = {};
@@ -247,8 +248,12 @@ int recovery_end(struct vports *vports, const struct string_list *sentences)
 	if (r < 0)
 		return r;
 	recovery_report_vports(&arena, &report, vports->restored, now);
-	list_for_each (sentence, sentences)
+	list_for_each (sentence, &summary->sentences)
 		*list_push(&arena, &report) = *sentence;
+	if (!summary->doubts_tokens)
+		suspended_tokens_clear(db);
+	else if (suspended_tokens_exist(db))
+		*list_push(&arena, &report) = TOKENS_SUSPENDED_TEXT;
 	recovery_report_save(db, &report);
 	state_unset(db, SETTING_RECOVERY_PENDING);
 	r = db_commit(&transaction);
@@ -279,5 +284,5 @@ void recovery_tick(struct vports *vports)
 			return;
 		vports_touch(vports, vport, false);
 	}
-	recovery_end(vports, &(struct string_list){});
+	recovery_end(vports, &(struct recovery_summary){.doubts_tokens = true});
 }

@@ -16,7 +16,7 @@ void recovery_tick(struct vports *vports);
  * them since the backup. */
 int run_recovery_vports(struct vport_editor *editor, struct arena *arena,
 			const struct recovered_vports *request, struct recovery_progress *result);
-/* Ends the recovery, and saves its report with `sentences` appended. Returns 0 or fail(). */
-int recovery_end(struct vports *vports, const struct string_list *sentences);
+/* Ends the recovery, and saves its report with the summary's sentences. Returns 0 or fail(). */
+int recovery_end(struct vports *vports, const struct recovery_summary *summary);
 
 #endif

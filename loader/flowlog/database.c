@@ -11,7 +11,6 @@
 #include "loader/flowlog/database.h"
 #include "common/system/db.h"
 #include "common/base/file.h"
-#include "libdfw/store/migrations/migrations.h"
 
 #define DAY	     86400
 #define SPARED_BYTES (32 << 20) /* disk space that is left free for dfwd's other state */
@@ -22,37 +21,6 @@
 /* The column "verdict" also has the flow's start. This bit keeps a router's own flows apart from
  * those that it forwards. */
 #define FOREIGN_BIT 0x100
-
-/* "side" is an enum dfw_direction. "peer" is 0 if the peer is not a vport, and "port" is -1 in a
- * row that sums many ports. An inbound row has no host name: its "name" keeps the flows to a
- * shared, multicast or broadcast address apart from the others. */
-/* clang-format off */
-static const char flow_db_schema[] =
-	"PRAGMA auto_vacuum = FULL;"
-	"CREATE TABLE vports (id INTEGER PRIMARY KEY AUTOINCREMENT, name TEXT, mac TEXT, tags TEXT,"
-	" last INTEGER, uuid BLOB, UNIQUE (name, mac, uuid));"
-	"CREATE TABLE recorded (id INTEGER PRIMARY KEY, since INTEGER, until INTEGER);"
-	"CREATE TABLE scan (id INTEGER PRIMARY KEY, until_ns INTEGER, events_lost INTEGER);"
-	"CREATE TABLE scanned_vports (slot INTEGER PRIMARY KEY, uuid BLOB, begun INTEGER);"
-	"CREATE TABLE periods (span INTEGER, start INTEGER, unanswered INTEGER, outside INTEGER,"
-	" inside INTEGER, PRIMARY KEY (span, start));"
-	"CREATE TABLE losses (span INTEGER, start INTEGER, reason INTEGER, count INTEGER,"
-	" since INTEGER, until INTEGER, PRIMARY KEY (span, start, reason)) WITHOUT ROWID;"
-	"CREATE TABLE sums (span INTEGER, start INTEGER, vport INTEGER, side INTEGER,"
-	" class INTEGER, proto INTEGER, port INTEGER, peer INTEGER, address TEXT, name TEXT,"
-	" network TEXT, rule TEXT, verdict INTEGER, first INTEGER, last INTEGER, flows INTEGER,"
-	" bytes INTEGER, sample BLOB, PRIMARY KEY (span, start, vport, side, class, proto, port,"
-	" peer, address, name, network, rule, verdict)) WITHOUT ROWID";
-/* clang-format on */
-
-static const struct db_format flow_db_format = {
-	.name = "flow log",
-	.application_id = 0x64667703,
-	.first_version = 4,
-	.schema = flow_db_schema,
-	.migrations = flow_db_migrations,
-	.bulk = true,
-};
 
 /* These statements share their parameters: the columns of `sums`, in their order. */
 static const char add_to_sum[] =

@@ -6,9 +6,8 @@
  * out of dfwd's event loop and must not log. They return 0, or a negative errno of <db.h>, which
  * they also leave in `error`. */
 
+#include "libdfw/store/flow_db.h"
 #include "loader/flowlog/scan.h"
-
-#define FLOW_DB_FILE "flows.db" /* in the state directory */
 
 struct flow_db {
 	char path[PATH_MAX];

@@ -207,7 +207,7 @@ static int end_recovery(const struct dfwd_request *request, struct arena *arena,
 	(void)arena, (void)result;
 	if (!request->d->vports.restored)
 		return 0;
-	return recovery_end(&request->d->vports, &arguments->sentences);
+	return recovery_end(&request->d->vports, arguments);
 }
 DFWD_SERVES(link_recovery_end, end_recovery);
 

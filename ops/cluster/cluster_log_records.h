@@ -100,6 +100,8 @@ RECORD_DECLARE(recovery_compare_arguments, RECOVERY_COMPARE_ARGUMENTS_FIELDS);
 	F(i64, checksum, OPERATOR, "their checksum")                                          \
 	F(i64, own_version, OPERATOR, "the version of this host's own entries")               \
 	F(boolean, restored, OPERATOR, "true: this host was restored, too", .required = true) \
+	F(boolean, doubts_tokens, OPERATOR,                                                   \
+	  "true: its log may have revoked tokens, from a backup", .omit_empty = true)         \
 	F(boolean, withholds, OPERATOR, "true: it does not publish its own entries yet")
 RECORD_DECLARE(registry_comparison, REGISTRY_COMPARISON_FIELDS);
 

@@ -27,6 +27,7 @@ RECORD_DEFINE(token_add_arguments, TOKEN_ADD_ARGUMENTS_FIELDS);
 RECORD_DEFINE(new_token, NEW_TOKEN_FIELDS);
 RECORD_DEFINE(token_revoke_arguments, TOKEN_REVOKE_ARGUMENTS_FIELDS);
 RECORD_DEFINE(revoked_tokens, REVOKED_TOKENS_FIELDS);
+RECORD_DEFINE(resumed_tokens, RESUMED_TOKENS_FIELDS);
 RECORD_DEFINE(token_store_arguments, TOKEN_STORE_ARGUMENTS_FIELDS);
 RECORD_DEFINE(token_drop_arguments, TOKEN_DROP_ARGUMENTS_FIELDS);
 RECORD_DEFINE(token_query, TOKEN_QUERY_FIELDS);
@@ -49,6 +50,7 @@ int tokens_read(const char *instance, const char *id, struct arena *arena,
 	const struct token_query query = {id};
 	struct stored_token_map saved;
 	struct logged_tokens logged;
+	size_t nr_suspended = 0;
 	int r;
 
 	*known = (struct host_tokens){};
@@ -59,6 +61,8 @@ int tokens_read(const char *instance, const char *id, struct arena *arena,
 	if (r < 0)
 		return r;
 	r = saved_tokens_of(instance, id, arena, &saved);
+	if (r == 0 && !id)
+		r = suspended_tokens_of(instance, arena, &known->suspended);
 	if (r < 0)
 		return r;
 	list_for_each (entry, &saved) {
@@ -68,7 +72,10 @@ int tokens_read(const char *instance, const char *id, struct arena *arena,
 	}
 	known->is_operator = !logged.plain_host;
 	known->informed = !logged.uninformed;
-	known->incomplete = logged.ids && logged.ids->nr > known->tokens.nr;
+	list_for_each (entry, &known->suspended)
+		if (logged.ids && string_list_has(logged.ids, entry->key))
+			nr_suspended++;
+	known->incomplete = logged.ids && logged.ids->nr > known->tokens.nr + nr_suspended;
 	return 0;
 }
 
@@ -407,7 +414,7 @@ static int add_token(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(token_add, add_token);
 
-/* ---- token-list, token-revoke ---------------------------------------------------------------- */
+/* ---- token-list, token-revoke, token-resume -------------------------------------------------- */
 
 static int compare_names(const void *a, const void *b)
 {
@@ -427,10 +434,22 @@ static int list_tokens(const struct dfw_context *context, struct arena *arena,
 		return r;
 	list_for_each (entry, &known.tokens)
 		*list_push(arena, result) = describe_token(arena, entry->key, &entry->value);
+	list_for_each (entry, &known.suspended) {
+		struct token_info *info = list_push(arena, result);
+
+		*info = describe_token(arena, entry->key, &entry->value);
+		if (info->state == TOKEN_VALID)
+			info->state = TOKEN_SUSPENDED;
+	}
 	list_sort(result, compare_names);
 	return 0;
 }
 OPERATION_RUNS(token_list, list_tokens);
+
+static bool is_named(const struct stored_token_entry *token, const char *name)
+{
+	return streq(token->key, name) || streq(token->value.name, name);
+}
 
 /* Removes the token with an id, or all tokens of a user. */
 static int revoke_tokens(const struct dfw_context *context, struct arena *arena,
@@ -444,11 +463,13 @@ static int revoke_tokens(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0)
 		return r;
+	list_for_each (entry, &known.suspended)
+		*list_push(arena, &known.tokens) = *entry;
 	list_for_each (entry, &known.tokens) {
 		const struct token_drop_arguments drop = {.id = entry->key,
 							  .name = entry->value.name};
 
-		if (!streq(drop.id, arguments->name) && !streq(drop.name, arguments->name))
+		if (!is_named(entry, arguments->name))
 			continue;
 		*list_push(arena, &drops) = drop;
 		*list_push(arena, &update.revoked) = drop.id;
@@ -460,6 +481,36 @@ static int revoke_tokens(const struct dfw_context *context, struct arena *arena,
 	return drop_tokens(context, arena, &drops, &update);
 }
 OPERATION_RUNS(token_revoke, revoke_tokens);
+
+/* Adds suspended tokens again, under their ids, so that their secrets serve again. */
+static int resume_tokens(const struct dfw_context *context, struct arena *arena,
+			 const struct token_revoke_arguments *arguments,
+			 struct resumed_tokens *result)
+{
+	struct host_tokens known;
+	int r = read_all_tokens(context, arena, &known);
+
+	if (r < 0)
+		return r;
+	list_for_each (entry, &known.suspended) {
+		struct token_store_arguments store = {
+			.id = entry->key, .name = entry->value.name, .token = entry->value};
+
+		if (!is_named(entry, arguments->name))
+			continue;
+		r = check_login_unique(context, arena, &store.token);
+		if (r == 0)
+			r = store_token(context, arena, &store);
+		if (r < 0)
+			return r;
+		*list_push(arena, &result->resumed) = entry->key;
+	}
+	if (!result->resumed.nr)
+		return fail(-EINVAL, "this host has no suspended token with the name or id \"%s\"",
+			    arguments->name);
+	return 0;
+}
+OPERATION_RUNS(token_resume, resume_tokens);
 
 /* ---- The rows -------------------------------------------------------------------------------- */
 
@@ -507,4 +558,12 @@ const struct operation operation_token_revoke = {
 	.help = "revoke a token and its sessions, on all hosts",
 	.writes = true,
 	.run = stub_token_revoke,
+};
+
+const struct operation operation_token_resume = {
+	.name = "token-resume",
+	.signature = signature_of_token_resume,
+	.help = "make a token valid again that a restore has suspended",
+	.writes = true,
+	.run = stub_token_resume,
 };

@@ -2,7 +2,8 @@
 #ifndef DFW_OPS_TOKENS_H
 #define DFW_OPS_TOKENS_H
 
-/* The records of token-add, token-list and token-revoke, and of their requests to the daemons.
+/* The records of token-add, token-list, token-revoke and token-resume, and of their requests to
+ * the daemons.
  *
  * Tokens authenticate the users of the API. */
 
@@ -22,7 +23,8 @@
 	F(string, group, OPERATOR, "with the login oidc: the provider's group", .column = "GROUP", \
 	  .omit_empty = true)                                                                      \
 	F(string, expires, OPERATOR, "its end, RFC 3339, UTC", .column = "EXPIRES")                \
-	F(token_state, state, OPERATOR, "it is void if the host that has added it is revoked",     \
+	F(token_state, state, OPERATOR,                                                            \
+	  "it is void if the host that has added it is revoked, and suspended after a restore",    \
 	  .column = "STATE")                                                                       \
 	F(string, added_by, OPERATOR, "the user that has added it")
 RECORD_DECLARE(token_info, TOKEN_INFO_FIELDS);
@@ -58,6 +60,10 @@ RECORD_DECLARE(token_revoke_arguments, TOKEN_REVOKE_ARGUMENTS_FIELDS);
 RECORD_DECLARE(revoked_tokens, REVOKED_TOKENS_FIELDS);
 OPERATION_DECLARE(token_revoke, token_revoke_arguments, revoked_tokens);
 
+#define RESUMED_TOKENS_FIELDS(F) F(string_list, resumed, OPERATOR, "the ids of the tokens")
+RECORD_DECLARE(resumed_tokens, RESUMED_TOKENS_FIELDS);
+OPERATION_DECLARE(token_resume, token_revoke_arguments, resumed_tokens);
+
 /* ---- Requests to the daemons ----------------------------------------------------------------- */
 
 #define TOKEN_STORE_ARGUMENTS_FIELDS(F)                             \
@@ -89,6 +95,7 @@ OPERATION_DECLARE(token_check, token_query, logged_tokens);
 
 struct host_tokens {
 	struct stored_token_map tokens;
+	struct stored_token_map suspended; /* only if all tokens were read */
 	bool is_operator; /* this host has the operator role, and may change the cluster */
 	bool informed;	  /* this host has had time since its start to learn of revoked tokens */
 	bool incomplete;  /* the cluster log has tokens that dfwd has not saved yet */

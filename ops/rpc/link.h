@@ -195,7 +195,10 @@ RECORD_DECLARE(recovered_vports, RECOVERED_VPORTS_FIELDS);
 	F(boolean, reported, OPERATOR, "dfwd has sent all changes of vports")
 RECORD_DECLARE(recovery_progress, RECOVERY_PROGRESS_FIELDS);
 
-#define RECOVERY_SUMMARY_FIELDS(F) F(string_list, sentences, OPERATOR, "for the report")
+#define RECOVERY_SUMMARY_FIELDS(F)                                                   \
+	F(string_list, sentences, OPERATOR, "for the report")                        \
+	F(boolean, doubts_tokens, OPERATOR, "no host has told of later revocations", \
+	  .omit_empty = true)
 RECORD_DECLARE(recovery_summary, RECOVERY_SUMMARY_FIELDS);
 
 /* Tells dfwd whether the host is in a cluster. If so, dfwd holds each new vport until it is

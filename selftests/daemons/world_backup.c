@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/base/arena.h"
+#include "server/access/access.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 
@@ -81,21 +82,40 @@ static bool follows(int port)
 				   json_sprintf("tier p { r: allow in service tcp %d }\n", port)));
 }
 
+#define SECRET_LEN 128
+static char anns_token[SECRET_LEN], dees_token[SECRET_LEN];
+
+static bool adds_token(const char *name, char secret[SECRET_LEN])
+{
+	_cleanup_free_ char *command = host_text("token add %s --role viewer", name);
+
+	return does(command) && sscanf(printed, "%127s", secret) == 1;
+}
+
+static bool may_log_in(const char *secret)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct api_user user;
+
+	return access_identify("t", &(struct credentials){.token = secret}, &arena, &user) == 0;
+}
+
 /* ---- A host outside a cluster ---------------------------------------------------------------- */
 
 static void test_backup(void)
 {
-	TEST("a backup is private, and has the state and the configuration, but not the flow log")
+	TEST("a backup is private, and has the state, the configuration and the flow history")
 	{
 		CHECK(writes(CONFIG, "# saved\n") && dfwd_start() && enforces(ALLOW("80")));
 		CHECK(adds_vport(1, "--adopt 0") && does("uplink add saved0"));
-		CHECK(does("token add ann --role viewer") && does("block 10.77.0.30"));
-		CHECK(writes(STATE "/flows.db-journal", "old"));
+		CHECK(adds_token("ann", anns_token) && does("block 10.77.0.30"));
+		CHECK(!reaches(21, 1, 7001));
 		CHECK(follows(90));
 		CHECK(shows("-j backup " EARLY, "{'file':'" EARLY "','ca':false}"));
 		CHECK(mode_of(EARLY) == 0600);
 		CHECK(shell("tar -xmf ." EARLY " -C etc && cd etc && test -f dfwd.conf && "
-			    "test -f state/state.db && ! ls state | grep -e flows -e -wal"));
+			    "test -f state/state.db -a -f state/flows.db && ! ls state | grep -e "
+			    "-wal"));
 	}
 	TEST("a backup goes into regular files only, and a restore needs stopped daemons")
 	{
@@ -117,7 +137,8 @@ static void test_intact_disk(void)
 		CHECK(does("block 10.77.0.31") && does("token revoke ann"));
 		CHECK(follows(91));
 		CHECK(does("bridge guard later0") && does("uplink del saved0"));
-		CHECK(writes(CONFIG, "# changed\n") && writes(STATE "/flows.db-journal", "new"));
+		CHECK(writes(CONFIG, "# changed\n"));
+		CHECK(!reaches(21, 2, 7002) && shows("flow history", "7002"));
 		stop_daemons();
 	}
 	TEST("a damaged or forged backup is refused")
@@ -140,9 +161,8 @@ static void test_intact_disk(void)
 			    "vport vm1: tags*quarantine*vport vm2: added after the backup*"
 			    "restored; start the daemons"));
 		CHECK(lacks("VMs are blocked"));
-		CHECK(has_text(CONFIG, "changed") && has_text(STATE "/flows.db-journal", "new"));
+		CHECK(has_text(CONFIG, "changed"));
 		CHECK(mode_of(STATE "/before-restore/state.db") && mode_of(STATE) == 0711);
-		CHECK(unlink(STATE "/flows.db-journal") == 0);
 	}
 	TEST("no change is undone, also by a second restore after a reboot")
 	{
@@ -153,6 +173,8 @@ static void test_intact_disk(void)
 		CHECK(shows("-j token list", "[]") && shows("-j uplink list", "[]"));
 		CHECK(has_text(STATE "/guard.nft", "later0"));
 		CHECK(shows("audit", "quarantine"));
+		CHECK(dfwctl("flow history") >= 0 && strstr(printed, "7001") &&
+		      strstr(printed, "7002"));
 	}
 	TEST("a follower's part stays the newer one, too")
 	{
@@ -169,26 +191,57 @@ static void test_lost_disk(void)
 		CHECK(fails("backup " BACKUP, 1, "no backup was made") && !mode_of(BACKUP));
 		CHECK(fails("restore " EARLY, 1, "neither the backup nor the disk has"));
 	}
-	TEST("the backup's tokens are dropped if the record of revocations is damaged")
+	TEST("the backup's tokens are suspended if the record of revocations is damaged")
 	{
 		reboot_host();
-		CHECK(shows("restore " EARLY, "the backup's tokens are dropped"));
-		CHECK(streq(host_sql(STATE_DB, "SELECT count(*) FROM tokens"), "0"));
+		CHECK(shows("restore " EARLY, "tokens are suspended"));
+		CHECK(shows("-j token list", "[{'name':'ann','state':'suspended'}]"));
 	}
 	TEST("a new disk gets everything from the backup")
 	{
 		replace_disk();
 		CHECK(unlink(CONFIG) == 0);
-		CHECK(shows("-j restore " EARLY, "{'newer':[],'pending':false,'ca':false}"));
+		CHECK(shows("-j restore " EARLY, "{'pending':false,'ca':false}"));
 		CHECK(has_text(CONFIG, "saved") && dfwd_start());
 		CHECK(reaches(20, 1, 80) && !reaches(20, 1, 81) && !reaches(30, 1, 80));
 		CHECK(shows("-j vport list", "[{'name':'vm1'}]"));
-		CHECK(shows("-j token list", "[{'name':'ann'}]"));
+		CHECK(dfwctl("flow history") >= 0 && strstr(printed, "7001") && lacks("7002"));
 		CHECK(shows("-j uplink list", "[{'name':'saved0'}]") && does("uplink del saved0"));
 	}
 	TEST("that includes a follower's part")
 	{
 		CHECK(reaches(20, 1, 90) && !reaches(20, 1, 91));
+	}
+	TEST("its tokens admit nobody until the operator resumes them")
+	{
+		CHECK(shows("-j token list", "[{'name':'ann','state':'suspended'}]"));
+		CHECK(!may_log_in(anns_token));
+		CHECK(does("token add eve --role viewer") && !may_log_in(anns_token));
+		CHECK(does("token revoke eve") &&
+		      fails("token resume eve", 2, "no suspended token"));
+		CHECK(shows("token resume ann", "valid again") && may_log_in(anns_token));
+	}
+	TEST("a reinstalled host that has run already gets both flow histories, and no valid token")
+	{
+		replace_disk();
+		poll(NULL, 0, 5000);
+		CHECK(dfwd_start() && enforces(ALLOW("80")) && adds_vport(2, "--adopt 0"));
+		CHECK(!reaches(21, 2, 7003) && shows("flow history", "7003"));
+		reboot_host();
+		CHECK(does("restore " EARLY) && dfwd_start() && !may_log_in(anns_token));
+		CHECK(dfwctl("flow history --vport vm1") >= 0 && strstr(printed, "7001") &&
+		      lacks("7003"));
+		CHECK(dfwctl("flow history") >= 0 && has_words(printed, "vm2*7003"));
+		CHECK(has_words(printed, "seconds were not recorded"));
+		CHECK(does("token resume ann") && does("uplink del saved0"));
+	}
+	TEST("a backup says so if the flow history is damaged")
+	{
+		stop_daemons();
+		CHECK(host_damages_db(STATE "/flows.db"));
+		CHECK(fails("backup " BACKUP, 4, "lacks the flow history") && mode_of(BACKUP));
+		CHECK(does("restore " EARLY) && dfwd_start());
+		CHECK(dfwctl("flow history") >= 0 && strstr(printed, "7001"));
 	}
 }
 
@@ -283,6 +336,7 @@ static void test_member(void)
 		on(1);
 		CHECK(adds_vport(2, "--adopt 0") && adds_vport(3, "--adopt 0"));
 		CHECK(soon_reaches(20, 2, 80, true) && does("token add bob --role viewer"));
+		CHECK(adds_token("dee", dees_token));
 		CHECK(follows(92) && shows("-j backup " BACKUP, "{'ca':false}"));
 		CHECK(does("quarantine vm3") && does("token revoke bob") &&
 		      does("block 10.77.0.32"));
@@ -309,7 +363,8 @@ static void test_member(void)
 		CHECK(shows("restore --report",
 			    "vport vm3: tags*quarantine*the restore is complete"));
 		CHECK(soon_reaches(20, 2, 82, true) && !reaches(20, 3, 80) && !reaches(32, 2, 80));
-		CHECK(does("token list") && lacks("bob"));
+		CHECK(does("token list") && lacks("bob") && lacks("suspended"));
+		CHECK(may_log_in(dees_token));
 	}
 	TEST("it has its own follower's part beside that state, and no other host's")
 	{
@@ -491,6 +546,30 @@ static void test_lockout(void)
 	}
 }
 
+static void test_lost_cluster(void)
+{
+	char secret[SECRET_LEN];
+
+	TEST("a cluster that is left with one backup suspends its tokens, and can resume them")
+	{
+		on(0);
+		CHECK(adds_token("cy", secret) && adds_token("dee", dees_token));
+		CHECK(does("backup " BACKUP) && does("token revoke cy"));
+		for (int i = HOSTS - 1; i >= 0; i--) {
+			on(i);
+			stop_daemons();
+		}
+		replace_disk();
+		CHECK(does("restore --force=lockout " BACKUP) && dfwd_start());
+		syncd_start(0);
+		CHECK(soon_shows("restore --force=lost-hosts", "tokens are suspended"));
+		poll(NULL, 0, 25000);
+		CHECK(!may_log_in(secret) && !may_log_in(dees_token));
+		CHECK(streq(host_sql(STATE_DB, "SELECT count(*) FROM tokens"), "0"));
+		CHECK(does("token resume dee") && may_log_in(dees_token) && !may_log_in(secret));
+	}
+}
+
 int main(void)
 {
 	world_is_sleepy = true;
@@ -508,6 +587,7 @@ int main(void)
 	test_renewal();
 	test_keys();
 	test_store();
+	test_lost_cluster();
 	test_lockout();
 	return cluster_end();
 }

@@ -1336,8 +1336,8 @@ static const struct {
 	{"machine-add machine-set machine-del machine-apply machine-write machine-publish",
 	 "it changes only the machines that it names; see world_machines.c"},
 	{"policy-edit", "it writes as policy-apply does"},
-	{"capture token-add token-revoke token-store token-drop vport-grant vport-confirm "
-	 "vm-forget",
+	{"capture token-add token-revoke token-resume token-store token-drop vport-grant "
+	 "vport-confirm vm-forget",
 	 "it takes no denial away"},
 	{"shutdown dfwd-exit", "it ends a daemon as `restart` does, or enforcement as it says"},
 	{"uplink-add uplink-set uplink-del", "a vport decides again all that an uplink passes"},

@@ -124,8 +124,8 @@ static const char *const without_examples[] = {
 	"cluster-log-append", "host-flow-kill", "machine-write", "machine-publish", "vm-set-here",
 	"vm-undo",
 	/* These deny no packet. */
-	"token-add", "token-revoke", "token-store", "token-drop", "shutdown", "dfwd-exit",
-	"follower-forget", "vm-forget",
+	"token-add", "token-revoke", "token-resume", "token-store", "token-drop", "shutdown",
+	"dfwd-exit", "follower-forget", "vm-forget",
 	/* The platform has decided it. */
 	"follower-write",
 	/* See test_membership(). */

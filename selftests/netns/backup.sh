@@ -60,4 +60,5 @@ lockout() {
         host_rise a && runs vport show own
 }
 it "it needs --force if it would get those of the backup" lockout
-it "a token stays revoked although the database was destroyed" says_no bob ctl_on a token list
+suspended() { runs token list && printed "bob .*suspended"; }
+it "a revoked token is suspended if the database was destroyed" suspended

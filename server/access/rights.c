@@ -104,6 +104,7 @@ static const struct right rights[] = {
 	{.operation = "token-add"},
 	{.operation = "token-list", .secret = true},
 	{.operation = "token-revoke"},
+	{.operation = "token-resume"},
 
 	/* Parts of other operations that `dfwctl --server` calls */
 	{.operation = "open-vports", .editor = true},

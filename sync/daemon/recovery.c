@@ -236,12 +236,27 @@ static void on_ended(void *data, int status, const struct dfwd_reply *reply)
 	d->recovery.pending = false;
 }
 
+/* Without a witness, the tokens end in the whole cluster. dfwd keeps them as suspended ones. */
+static int settle_tokens(struct syncd *d, struct recovery_summary *summary)
+{
+	struct recovery *recovery = &d->recovery;
+
+	summary->doubts_tokens = !recovery->has_witness || !recovery->agreed;
+	recovery->doubts_tokens =
+		summary->doubts_tokens && !signatures_operator(d, d->cluster.host);
+	if (!summary->doubts_tokens || recovery->doubts_tokens)
+		return 0;
+	return tokens_revoke_all(d);
+}
+
 static int ask_dfwd_to_end(struct syncd *d)
 {
 	const struct recovery *recovery = &d->recovery;
 	const uint32_t generation = sync_own_info(d->cluster.sync)->active.number;
 	_cleanup_arena_ struct arena arena = {};
+	struct recovery_summary summary = {};
 	struct string_list report;
+	int r;
 
 	record_copy(string_list, &arena, &report, &recovery->failures);
 	if (generation != recovery->backup_generation)
@@ -257,7 +272,11 @@ static int ask_dfwd_to_end(struct syncd *d)
 	if (recovery->forced)
 		*list_push(&arena, &report) = "--force has ended the wait for other "
 					      "hosts: later changes may be lost";
-	return dfwd_call(d, link_recovery_end, &(struct recovery_summary){report}, on_ended, d);
+	summary.sentences = report;
+	r = settle_tokens(d, &summary);
+	if (r < 0)
+		return r;
+	return dfwd_call(d, link_recovery_end, &summary, on_ended, d);
 }
 
 /* ---- Comparing with the other hosts ---------------------------------------------------------- */
@@ -271,6 +290,7 @@ static int compare_registries(struct syncd *d, struct control_call *call, struct
 		.checksum = (int64_t)known.checksum,
 		.own_version = (int64_t)sync_version(d->cluster.sync, d->cluster.host),
 		.restored = d->recovery.pending,
+		.doubts_tokens = d->recovery.doubts_tokens,
 		.withholds = recovery_withholds(&d->recovery),
 	};
 
@@ -320,6 +340,7 @@ static bool hosts_agree(struct syncd *d, const json_t *answers)
 	struct query_outcome_list outcomes;
 	bool any_intact = false;
 
+	d->recovery.has_witness = false;
 	if (record_decode(query_outcome_list, answers, &arena, &outcomes) < 0)
 		return false;
 	list_for_each (response, &outcomes) {
@@ -338,6 +359,8 @@ static bool hosts_agree(struct syncd *d, const json_t *answers)
 		}
 		if (!answer.restored)
 			any_intact = true;
+		if (!answer.restored && !answer.doubts_tokens)
+			d->recovery.has_witness = true;
 		if (d->recovery.step == RECOVERY_PUBLISH && answer.withholds)
 			absent = name;
 	}

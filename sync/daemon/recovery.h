@@ -23,6 +23,10 @@ struct recovery {
 	bool forced;  /* an operator has ended the wait for other hosts */
 	bool asking;  /* a request to dfwd or to the other hosts is under way */
 	bool agreed;  /* the last comparison with the other hosts has completed the step */
+	/* The cluster log may have tokens that were revoked after the backup. An operator host ends
+	 * that by revoking all; on another host it lasts. */
+	bool doubts_tokens;
+	bool has_witness; /* the last comparison has met a host that knows the revocations */
 	enum recovery_step step;
 	int64_t next_ms;
 	int64_t search_ms;	 /* until then, hosts that the backup does not know may turn up */

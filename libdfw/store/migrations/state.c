@@ -9,5 +9,7 @@ const struct db_migration state_db_migrations[] = {
 		" entry TEXT NOT NULL, UNIQUE (uuid, mac));"
 		"CREATE INDEX IF NOT EXISTS former_vports_by_vm ON former_vports (vm_id);"
 		"CREATE INDEX IF NOT EXISTS former_vports_by_time ON former_vports (gone)"},
+	/* The tokens of a backup that may have been revoked since. */
+	{.sql = "CREATE TABLE suspended_tokens (id TEXT PRIMARY KEY, expires INTEGER, token TEXT)"},
 	{},
 };

@@ -97,6 +97,17 @@ int tokens_append(struct syncd *d, const struct token_update *update, const char
 	return 0;
 }
 
+int tokens_revoke_all(struct syncd *d)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct stored_token_map tokens = recorded_tokens(d, &arena, NULL);
+	struct token_update update = {};
+
+	list_for_each (entry, &tokens)
+		*list_push(&arena, &update.revoked) = entry->key;
+	return tokens_append(d, &update, NULL);
+}
+
 /* ---- Telling dfwd ---------------------------------------------------------------------------- */
 
 static uint64_t hash_tokens(const struct syncd *d)

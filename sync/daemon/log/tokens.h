@@ -20,6 +20,8 @@ struct token_delivery {
 
 /* Appends the update to the log. `who` may be NULL. Returns 0 or fail(). */
 int tokens_append(struct syncd *d, const struct token_update *update, const char *who);
+/* Appends a revocation of each token. Returns 0 or fail(). */
+int tokens_revoke_all(struct syncd *d);
 /* Called once per event loop iteration. */
 void tokens_turn(struct syncd *d);
 /* Returns 0 if dfwd has the log's tokens, -EINPROGRESS, or fail(). */
