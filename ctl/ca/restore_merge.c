@@ -385,8 +385,10 @@ static void merge_audit_log(struct merge *merge)
 	struct db *db = merge->present.db;
 	int64_t found;
 
-	if (db && db_get_int(db, &found, "SELECT 1 FROM audit WHERE NOT failures") == 0)
+	if (db && db_get_int(db, &found, "SELECT 1 FROM audit WHERE NOT failures") == 0) {
 		keep_table(merge, "audit");
+		keep_table(merge, "audit_gaps");
+	}
 }
 
 /* Saves the report, and makes dfwd block a member's VMs until it has caught up with its cluster. */

@@ -112,8 +112,11 @@ const struct command audit_command = {
 		   "NAME@HOST/TOKEN.\n"
 		   "The changes of an unreachable host are taken from another host's copy, which "
 		   "may lack the most recent ones.\n"
-		   "A host keeps 4 to 8 MiB of changes (at least 20,000 typical entries), and the "
-		   "same amount of failed requests. Each entry is also written to dfwd's log with "
+		   "A host keeps 32 MiB of changes, and 8 MiB of failed requests. A full log drops "
+		   "entries older than 400 days, then the diffs of the user who has the most, and "
+		   "then that user's entries. If lost entries could have matched, the command "
+		   "names their period, and exits with 4. Each entry is also written to dfwd's log "
+		   "with "
 		   "the prefix \"audit:\". Root can alter the log of its own host, so forward it "
 		   "to a log server if you need evidence.",
 	.operation = "audit",

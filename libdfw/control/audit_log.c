@@ -235,10 +235,13 @@ void audit_tell(const struct audit_entry *entry)
 
 void audit_append(struct db *db, const struct audit_entry *entry)
 {
+	const struct audit_log log = {.host = "", .failures = entry->outcome != AUDIT_DONE};
 	int r = saved_audit_append(db, entry);
 
-	if (r < 0)
-		log_errno(r, "an entry of the audit log is lost");
+	if (r == 0)
+		return;
+	log_errno(r, "an entry of the audit log is lost");
+	saved_audit_add_gap(db, log, &(struct audit_gap){entry->who, entry->time, entry->time, 1});
 }
 
 static void push_copy(struct audit_backlog *backlog, const struct audit_entry *entry)
@@ -273,6 +276,22 @@ static int compare_ranked_entries(const void *a, const void *b)
 	return COMPARE(left->index, right->index);
 }
 
+static void count_lost(struct audit_backlog *backlog, const struct audit_entry *entry)
+{
+	const char *time = arena_strdup(&backlog->arena, string_or(entry->time, ""));
+	struct audit_gap *lost = backlog->batch.lost;
+
+	if (!lost) {
+		lost = backlog->batch.lost = arena_new(&backlog->arena, struct audit_gap, 1);
+		*lost = (struct audit_gap){.who = "", .since = time, .until = time};
+	}
+	if (strcmp(time, lost->since) < 0)
+		lost->since = time;
+	if (strcmp(time, lost->until) > 0)
+		lost->until = time;
+	lost->count++;
+}
+
 void audit_backlog_make_room(struct audit_backlog *backlog,
 			     void (*lose)(const struct audit_entry *entry))
 {
@@ -293,11 +312,14 @@ void audit_backlog_make_room(struct audit_backlog *backlog,
 	/* Removing entries copies the remaining ones, so remove many at once. */
 	for (size_t i = 0; i < AUDIT_BACKLOG_MAX / 4; i++)
 		is_lost[ranked[i].index] = true;
+	record_copy(optional_audit_gap, &rest.arena, &rest.batch.lost, &backlog->batch.lost);
 	for (size_t i = 0; i < AUDIT_BACKLOG_MAX; i++) {
-		if (!is_lost[i])
+		if (!is_lost[i]) {
 			push_copy(&rest, &entries[i]);
-		else if (lose)
+		} else if (lose) {
 			lose(&entries[i]);
+			count_lost(&rest, &entries[i]);
+		}
 	}
 	arena_free(&backlog->arena);
 	*backlog = rest;

@@ -55,7 +55,7 @@ void audit_free(struct audited_request *audited);
 
 /* Writes an entry to the log of this process. */
 void audit_tell(const struct audit_entry *entry);
-/* Saves an entry in this host's audit log. A failure is logged. */
+/* Saves an entry in this host's audit log. A failure is logged, and saved as a gap. */
 void audit_append(struct db *db, const struct audit_entry *entry);
 
 #define AUDIT_BACKLOG_MAX 1024
@@ -67,7 +67,7 @@ struct audit_backlog {
 };
 
 /* If the backlog is full, removes a quarter: the oldest entries of the users who have the most.
- * Calls `lose`, unless it is NULL, for each of them. */
+ * Unless `lose` is NULL, calls it for each of them, and counts them in batch.lost. */
 void audit_backlog_make_room(struct audit_backlog *backlog,
 			     void (*lose)(const struct audit_entry *entry));
 /* Makes room, and appends a copy of the entry. */

@@ -49,6 +49,7 @@
 	E(HOST_SILENT, "host-silent", EHOSTUNREACH, false,                                     \
 	  "a host does not answer; a change may or may not have been made")                    \
 	E(TRUNCATED, "truncated", E2BIG, false, "has too many results: narrow the query")      \
+	E(RECORDS_LOST, "records-lost", EIO, false, "has lost some records of this time")      \
 	E(HOST_LAGS, "host-lags", EIO, false, "has not applied the change yet")                \
 	E(HOST_DOWN, "host-down", EHOSTDOWN, false, "is down")
 

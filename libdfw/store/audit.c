@@ -1,37 +1,102 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Appends to the audit logs in state.db, keeps each within its size, and reads them. */
+#include <time.h>
+
 #include "libdfw/store/audit.h"
 
 ENUM_DEFINE(audit_outcome, [AUDIT_DONE] = "done", [AUDIT_REFUSED] = "refused",
 	    [AUDIT_FAILED] = "failed");
 RECORD_DEFINE(audit_change, AUDIT_CHANGE_FIELDS);
 RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
+RECORD_DEFINE(audit_gap, AUDIT_GAP_FIELDS);
 RECORD_DEFINE(audit_batch, AUDIT_BATCH_FIELDS);
 
-#define TRIM_BYTES (256 << 10) /* a full log is trimmed after so many new bytes */
+#define TRIMS	      8	   /* a full log is trimmed whenever such a part of its size is new */
+#define SHORT_CHANGES 1024 /* so many bytes of changes are no diff, and stay with their entry */
+#define DIFF_DROPPED  "the details were dropped, since the audit log was full"
 
-/* Trims a log to AUDIT_LOG_BYTES. Each entry is ranked by how many bytes the same user has logged
- * since, and those with the highest counts are deleted. So the user who has written the most loses
- * entries first, beginning with the oldest. */
-static void trim_log(struct db *db, struct audit_log log)
+/* A part of a full log that must go. */
+struct surplus {
+	int64_t id;
+	bool is_diff; /* only the entry's changes */
+	const char *who, *time;
+};
+
+struct surplus_list {
+	LIST_OF(struct surplus);
+};
+
+static int64_t capacity_of(struct audit_log log)
+{
+	return log.host[0] || log.failures ? AUDIT_LOG_BYTES : AUDIT_CHANGES_BYTES;
+}
+
+static void extend_gap(struct db *db, struct audit_log log, const struct audit_gap *gap)
 {
 	db_run(db,
-	       "WITH sized AS MATERIALIZED (SELECT rowid AS id, position,"
-	       "  length(CAST(entry AS BLOB)) AS bytes,"
-	       "  CASE WHEN json_valid(entry) THEN json_extract(entry, '$.who') END AS who"
-	       "  FROM audit WHERE host = ? AND failures = ?),"
-	       " ranked AS (SELECT id, bytes,"
-	       "  sum(bytes) OVER (PARTITION BY who ORDER BY position DESC) AS since FROM sized),"
-	       " summed AS (SELECT id, sum(bytes) OVER (ORDER BY since, id DESC) AS total"
-	       "  FROM ranked)"
-	       " DELETE FROM audit WHERE rowid IN (SELECT id FROM summed WHERE total > ?)",
-	       DB_TEXT(log.host), DB_INT(log.failures), DB_INT(AUDIT_LOG_BYTES));
+	       "INSERT INTO audit_gaps VALUES (?, ?, ?, ?, ?, ?) ON CONFLICT DO UPDATE"
+	       " SET since = min(since, ?4), until = max(until, ?5), count = count + ?6",
+	       DB_TEXT(log.host), DB_INT(log.failures), DB_TEXT(string_or(gap->who, "")),
+	       DB_TEXT(gap->since), DB_TEXT(gap->until), DB_INT(gap->count));
+}
+
+/* An entry and its diff are two parts. Each part is ranked by the bytes of its user that are more
+ * worth keeping: newer entries, and for a diff all entries and the newer diffs. */
+static struct surplus_list find_surplus(struct db *db, struct arena *arena, struct audit_log log)
+{
+	_cleanup_query_ struct db_query query = db_query(
+		db,
+		"WITH entries AS MATERIALIZED (SELECT rowid AS id, position,"
+		"  length(CAST(entry AS BLOB)) AS bytes,"
+		"  iif(json_valid(entry), entry ->> 'who', NULL) AS who,"
+		"  iif(json_valid(entry), substr(entry ->> 'time', 1, 40), '') AS time,"
+		"  iif(json_valid(entry), length(CAST(entry -> 'changes' AS BLOB)), 0) AS diff"
+		"  FROM audit WHERE host = ?1 AND failures = ?2),"
+		" parts AS (SELECT id, position, who, time, 0 AS is_diff,"
+		"  bytes - iif(diff > ?3, diff, 0) AS bytes FROM entries"
+		"  UNION ALL SELECT id, position, who, time, 1, diff FROM entries WHERE diff > ?3),"
+		" ranked AS (SELECT *, time < date(?4, 'unixepoch') AS is_old, sum(bytes)"
+		"  OVER (PARTITION BY who ORDER BY is_diff, position DESC) AS since FROM parts),"
+		" summed AS (SELECT *, sum(bytes) OVER (ORDER BY is_old, since, id DESC) AS total"
+		"  FROM ranked)"
+		" SELECT id, is_diff, who, time FROM summed WHERE total > ?5",
+		DB_TEXT(log.host), DB_INT(log.failures), DB_INT(SHORT_CHANGES),
+		DB_INT(time(NULL) - AUDIT_DAYS * 86400LL), DB_INT(capacity_of(log)));
+	struct surplus_list list = {};
+
+	while (db_next(&query))
+		*list_push(arena, &list) = (struct surplus){
+			.id = db_int(&query, 0),
+			.is_diff = db_int(&query, 1),
+			.who = arena_strdup(arena, db_text(&query, 2)),
+			.time = arena_strdup(arena, db_text(&query, 3)),
+		};
+	return list;
+}
+
+static void trim_log(struct db *db, struct audit_log log)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct surplus_list surplus = find_surplus(db, &arena, log);
+
+	list_for_each (part, &surplus) {
+		if (part->is_diff) {
+			db_run(db,
+			       "UPDATE audit SET entry = json_set(entry, '$.changes',"
+			       " json_array(json_object('setting', ?))) WHERE rowid = ?",
+			       DB_TEXT(DIFF_DROPPED), DB_INT(part->id));
+			continue;
+		}
+		db_run(db, "DELETE FROM audit WHERE rowid = ?", DB_INT(part->id));
+		extend_gap(db, log, &(struct audit_gap){part->who, part->time, part->time, 1});
+	}
 }
 
 /* Appends an entry. Its position is the total number of bytes ever written to its log, including
  * this entry. */
 static void append_entry(struct db *db, struct audit_log log, const struct audit_entry *entry)
 {
+	const int64_t capacity = capacity_of(log), step = capacity / TRIMS;
 	int64_t previous, position;
 
 	db_get_int(db, &previous, "SELECT max(position) FROM audit WHERE host = ? AND failures = ?",
@@ -41,7 +106,7 @@ static void append_entry(struct db *db, struct audit_log log, const struct audit
 		   " RETURNING position",
 		   DB_TEXT(log.host), DB_INT(log.failures), DB_RECORD(audit_entry, entry),
 		   DB_INT(previous));
-	if (position > AUDIT_LOG_BYTES && position / TRIM_BYTES != previous / TRIM_BYTES)
+	if (position > capacity && position / step != previous / step)
 		trim_log(db, log);
 }
 
@@ -59,6 +124,35 @@ int saved_audit_append(struct db *db, const struct audit_entry *entry)
 		return r;
 	append_entry(db, log, entry);
 	return db_commit(&transaction);
+}
+
+int saved_audit_add_gap(struct db *db, struct audit_log log, const struct audit_gap *gap)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	const int r = db_begin(db, DB_NO_SYNC | DB_URGENT | DB_LEAVES_EIGHTH, &transaction);
+
+	if (r < 0)
+		return r;
+	extend_gap(db, log, gap);
+	return db_commit(&transaction);
+}
+
+struct audit_gap_list saved_audit_gaps(struct db *db, struct arena *arena, struct audit_log log)
+{
+	_cleanup_query_ struct db_query query = db_query(
+		db,
+		"SELECT who, since, until, count FROM audit_gaps WHERE host = ? AND failures = ?",
+		DB_TEXT(log.host), DB_INT(log.failures));
+	struct audit_gap_list gaps = {};
+
+	while (db_next(&query))
+		*list_push(arena, &gaps) = (struct audit_gap){
+			.who = arena_strdup(arena, db_text(&query, 0)),
+			.since = arena_strdup(arena, db_text(&query, 1)),
+			.until = arena_strdup(arena, db_text(&query, 2)),
+			.count = (uint64_t)db_int(&query, 3),
+		};
+	return gaps;
 }
 
 int saved_audit_append_copies(struct db *db, const char *host,
@@ -85,12 +179,15 @@ struct string_list saved_audit_hosts(struct db *db, struct arena *arena)
 	return hosts;
 }
 
-int saved_audit_each(struct db *db, struct audit_log log, audit_visitor *visit, void *data)
+int saved_audit_each(struct db *db, struct audit_log log, const char *since, const char *match,
+		     audit_visitor *visit, void *data)
 {
 	_cleanup_query_ struct db_query query = db_query(
 		db,
-		"SELECT entry FROM audit WHERE host = ? AND failures = ? ORDER BY position DESC",
-		DB_TEXT(log.host), DB_INT(log.failures));
+		"SELECT entry FROM audit WHERE host = ?1 AND failures = ?2 AND instr(entry, ?4)"
+		" AND (?3 = '' OR iif(json_valid(entry), entry ->> 'time', '') >= ?3)"
+		" ORDER BY position DESC",
+		DB_TEXT(log.host), DB_INT(log.failures), DB_TEXT(since), DB_TEXT(match));
 
 	while (db_next(&query)) {
 		_cleanup_arena_ struct arena arena = {};

@@ -5,8 +5,9 @@
 /*
  * The audit logs in state.db. A host has one log of its changes, and one of the requests that
  * failed or were refused, so that a flood of those displaces no change. In a cluster it also keeps
- * copies of other hosts' changes. Each log keeps about AUDIT_LOG_BYTES. A full one drops the oldest
- * entries of the user who has the most.
+ * copies of other hosts' changes. Nothing is dropped until a log is full. It then drops the entries
+ * that are older than AUDIT_DAYS, and after those the diffs and at last the entries of the user who
+ * has the most, the oldest first. Each lost entry extends its user's gap.
  *
  * A row is one whole record, so an entry can get further fields without a new schema. The functions
  * return as those of <db.h>.
@@ -15,7 +16,9 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/store/state_db.h"
 
-#define AUDIT_LOG_BYTES (8 << 20)
+#define AUDIT_DAYS	    400
+#define AUDIT_CHANGES_BYTES (32 << 20) /* the size of the log of this host's changes */
+#define AUDIT_LOG_BYTES	    (8 << 20)  /* and of each other log */
 
 enum audit_outcome { AUDIT_DONE, AUDIT_REFUSED, AUDIT_FAILED };
 ENUM_DECLARE(audit_outcome);
@@ -54,8 +57,18 @@ RECORD_DECLARE(audit_change, AUDIT_CHANGE_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(audit_entry, AUDIT_ENTRY_FIELDS);
 
-#define AUDIT_BATCH_FIELDS(F) \
-	F(audit_entry_list, entries, OPERATOR, "new entries, the oldest first", .required = true)
+/* A period in which a log lacks entries. */
+#define AUDIT_GAP_FIELDS(F)                                                 \
+	F(string, who, VIEWER, "their user; empty: dfw itself, or several") \
+	F(string, since, VIEWER, "time of the first; empty: not known")     \
+	F(string, until, VIEWER, "time of the last")                        \
+	F(u64, count, VIEWER, "their number, as far as it is known")
+RECORD_DECLARE(audit_gap, AUDIT_GAP_FIELDS);
+
+#define AUDIT_BATCH_FIELDS(F)                                                                     \
+	F(audit_entry_list, entries, OPERATOR, "new entries, the oldest first", .required = true) \
+	F(optional_audit_gap, lost, OPERATOR, "those that a full queue has dropped",              \
+	  .omit_empty = true)
 RECORD_DECLARE(audit_batch, AUDIT_BATCH_FIELDS);
 
 struct audit_log {
@@ -65,6 +78,10 @@ struct audit_log {
 
 /* Appends an entry of this host. On a full disk, changes may take half of the reserved space. */
 int saved_audit_append(struct db *db, const struct audit_entry *entry);
+/* Notes that a log lacks entries. On a full disk, it takes of the reserved space. */
+int saved_audit_add_gap(struct db *db, struct audit_log log, const struct audit_gap *gap);
+/* Returns the gaps of a log, one for each user. */
+struct audit_gap_list saved_audit_gaps(struct db *db, struct arena *arena, struct audit_log log);
 /* Appends copies of another host's changes, all or none. */
 int saved_audit_append_copies(struct db *db, const char *host,
 			      const struct audit_entry_list *entries);
@@ -73,7 +90,9 @@ struct string_list saved_audit_hosts(struct db *db, struct arena *arena);
 
 /* Gets an entry and its JSON text, which last for the call. Returns whether it wants more. */
 typedef bool audit_visitor(const struct audit_entry *entry, const char *text, void *data);
-/* Visits the entries of a log, the newest first. */
-int saved_audit_each(struct db *db, struct audit_log log, audit_visitor *visit, void *data);
+/* Visits the entries of a log, the newest first: those that are not older than `since`, and whose
+ * JSON contains `match`. Either may be "". */
+int saved_audit_each(struct db *db, struct audit_log log, const char *since, const char *match,
+		     audit_visitor *visit, void *data);
 
 #endif

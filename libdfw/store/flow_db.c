@@ -77,7 +77,7 @@ static void append_sums(struct db *db, struct db *later)
 		db, later, "SELECT id, name, mac, tags, last, uuid, vm_id FROM vports",
 		"INSERT INTO vports (name, mac, tags, last, uuid, vm_id)"
 		" VALUES (?2, ?3, ?4, ?5, ?6, ?7) ON CONFLICT DO UPDATE SET tags = ?4, last = ?5");
-	db_run(db, "CREATE TEMP TABLE new_ids (old INTEGER PRIMARY KEY, new INTEGER)");
+	db_run(db, "CREATE TEMPORARY TABLE new_ids (old INTEGER PRIMARY KEY, new INTEGER)");
 	db_copy_rows(db, later, "SELECT id, name, mac, uuid FROM vports",
 		     "INSERT INTO new_ids SELECT ?, id FROM vports"
 		     " WHERE name = ? AND mac = ? AND uuid = ?");

@@ -40,6 +40,12 @@ static int add_audit_entries(const struct dfwd_request *request, struct arena *a
 			     const struct audit_batch *batch, struct empty *result)
 {
 	(void)arena, (void)result;
+	/* A batch has either changes or failures. */
+	if (batch->lost && batch->entries.nr) {
+		const struct audit_log log = {"", batch->entries.items[0].outcome != AUDIT_DONE};
+
+		saved_audit_add_gap(request->d->instance.db, log, batch->lost);
+	}
 	list_for_each (entry, &batch->entries)
 		audit_record(request->d->instance.db, entry, &request->d->cluster.audited);
 	return 0;

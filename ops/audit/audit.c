@@ -180,7 +180,8 @@ static void search_copies(struct db *db, struct arena *arena,
 	list_for_each (host, &hosts) {
 		struct audit_search search = begin_search(arena, arguments, bytes_left);
 
-		saved_audit_each(db, (struct audit_log){.host = *host}, consider_entry, &search);
+		saved_audit_each(db, (struct audit_log){.host = *host}, search.since,
+				 string_or(arguments->match, ""), consider_entry, &search);
 		bytes_left = search.bytes_left;
 		list_for_each (line, &search.found) {
 			line->host = *host;
@@ -191,21 +192,58 @@ static void search_copies(struct db *db, struct arena *arena,
 	}
 }
 
-/* Adds the matching entries of one of this host's own logs to `lines`. Returns 0 or fail(). */
+/* Whether the search could have found some of the lost entries. A gap without a user may be
+ * anybody's. */
+static bool gap_matters(const struct audit_search *search, const struct audit_gap *gap)
+{
+	const uint64_t wanted = search->arguments->last;
+	const char *since = search->since;
+
+	if (wanted && search->found.nr > wanted)
+		since = search->found.items[search->found.nr - 1].time;
+	if (strcmp(gap->until, since) < 0)
+		return false;
+	if (search->before[0] && strcmp(gap->since, search->before) >= 0)
+		return false;
+	return !gap->who[0] || begins_with(gap->who, search->arguments->who);
+}
+
+static void add_gap(struct audit_gap **sum, struct audit_gap *gap)
+{
+	if (!*sum) {
+		*sum = gap;
+		return;
+	}
+	if (!streq((*sum)->who, gap->who))
+		(*sum)->who = "";
+	if (strcmp(gap->since, (*sum)->since) < 0)
+		(*sum)->since = gap->since;
+	if (strcmp(gap->until, (*sum)->until) > 0)
+		(*sum)->until = gap->until;
+	(*sum)->count += gap->count;
+}
+
+/* Adds the matching entries of one of this host's own logs to `lines`, and says in `result` what is
+ * missing. Returns 0 or fail(). */
 static int search_log(const struct dfw_context *context, struct arena *arena,
 		      const struct audit_arguments *arguments, struct db *db, struct audit_log log,
-		      struct audit_lines *lines, bool *more)
+		      struct audit_lines *lines, struct host_audit *result)
 {
 	/* A log exceeds its size a little until it is trimmed. */
 	struct audit_search search = begin_search(
-		arena, arguments, context->remote ? REMOTE_BYTES : 2 * AUDIT_LOG_BYTES);
-	int r = saved_audit_each(db, log, consider_entry, &search);
+		arena, arguments, context->remote ? REMOTE_BYTES : 2 * AUDIT_CHANGES_BYTES);
+	const struct audit_gap_list gaps = saved_audit_gaps(db, arena, log);
+	int r = saved_audit_each(db, log, search.since, string_or(arguments->match, ""),
+				 consider_entry, &search);
 
 	if (r < 0)
 		return fail_errno(r, "cannot read the audit log");
 	for (size_t i = search.found.nr; i > 0; i--)
 		*list_push(arena, lines) = search.found.items[i - 1];
-	*more |= search.more;
+	result->more |= search.more;
+	list_for_each (gap, &gaps)
+		if (gap_matters(&search, gap))
+			add_gap(&result->gap, gap);
 	return 0;
 }
 
@@ -226,11 +264,11 @@ static int search_here(const struct dfw_context *context, struct arena *arena,
 		return 0;
 	if (r < 0)
 		return r;
-	r = search_log(context, arena, arguments, db, failures, lines, &result->more);
+	r = search_log(context, arena, arguments, db, failures, lines, result);
 	if (r < 0 || arguments->failed)
 		return r;
 	search_copies(db, arena, arguments, result);
-	return search_log(context, arena, arguments, db, changes, lines, &result->more);
+	return search_log(context, arena, arguments, db, changes, lines, result);
 }
 
 static int search_host(const struct dfw_context *context, struct arena *arena,
@@ -377,6 +415,19 @@ struct audit_action_list audit_list(const struct dfw_context *context, struct ar
 	return result;
 }
 
+static const char *gap_text(struct arena *arena, const struct audit_gap *gap)
+{
+	const char *entries = "entries";
+
+	if (gap->since[0])
+		entries = arena_printf(arena, "%llu entries from %.19sZ",
+				       (unsigned long long)gap->count, gap->since);
+	return arena_printf(arena,
+			    "its audit log is incomplete: for lack of space it has lost %s until "
+			    "%.19sZ%s%s; its journal may have them",
+			    entries, gap->until, gap->who[0] ? ", all of " : "", gap->who);
+}
+
 void audit_merge(const struct dfw_context *context, struct arena *arena,
 		 const struct audit_arguments *arguments, const struct host_audit_answers *answers,
 		 struct audit_lines *all)
@@ -393,6 +444,10 @@ void audit_merge(const struct dfw_context *context, struct arena *arena,
 			*line = line_of(arena, entry, NULL);
 			line->host = origin;
 		}
+		if (answer->result->gap)
+			reply_lacks_coded(context, string_or(answer->origin.host, "localhost"),
+					  CODED(RECORDS_LOST),
+					  gap_text(arena, answer->result->gap));
 		if (answer->result->more)
 			reply_lacks_coded(context, answer->origin.host, CODED(TRUNCATED),
 					  "sent only its newest entries: narrow the search");

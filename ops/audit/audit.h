@@ -36,6 +36,8 @@ OPERATION_DECLARE(audit, audit_arguments, audit_action_list);
 #define HOST_AUDIT_FIELDS(F)                                                                 \
 	F(audit_entry_list, entries, VIEWER, "the host's own entries, the oldest first")     \
 	F(boolean, more, VIEWER, "older entries were left out for their size")               \
+	F(optional_audit_gap, gap, VIEWER,                                                   \
+	  "the entries that its logs have lost, and that may match", .omit_empty = true)     \
 	F(audit_entry_list, copies, VIEWER, "the entries that it keeps for other hosts")     \
 	F(string_list, more_copies, VIEWER, "the hosts of which older copies were left out", \
 	  .omit_empty = true)

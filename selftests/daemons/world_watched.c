@@ -315,7 +315,8 @@ static void test_audit(void)
 		CHECK(streq(host_sql("/var/lib/dfw/t/state.db",
 				     "SELECT count(*) FROM audit WHERE instr(entry, 'flooder')"),
 			    "0"));
-		CHECK(shows("-j audit --local --failed", "vm2"));
+		CHECK(shows("-j audit --local --failed --since 1h --user root", "vm2"));
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "DELETE FROM audit_gaps"));
 		CHECK(shows("-j audit --local --failed --match gone",
 			    "[{'arguments':{'name':'gone'}}]"));
 		CHECK(shows("-j audit --local --operation vport-set", "[{'outcome':'done'}]"));

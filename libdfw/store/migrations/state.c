@@ -11,5 +11,17 @@ const struct db_migration state_db_migrations[] = {
 		"CREATE INDEX IF NOT EXISTS former_vports_by_time ON former_vports (gone)"},
 	/* The tokens of a backup that may have been revoked since. */
 	{.sql = "CREATE TABLE suspended_tokens (id TEXT PRIMARY KEY, expires INTEGER, token TEXT)"},
+	/* What each audit log lacks. Earlier releases trimmed a log without a note, and first took
+	 * the oldest entries of the user who had the most. */
+	{.sql = "CREATE TABLE audit_gaps (host TEXT, failures INTEGER, who TEXT, since TEXT,"
+		" until TEXT, count INTEGER, PRIMARY KEY (host, failures, who)) WITHOUT ROWID;"
+		"WITH users AS (SELECT host, failures, ifnull(entry ->> 'who', '') AS who,"
+		"  min(entry ->> 'time') AS first, sum(length(CAST(entry AS BLOB))) AS bytes,"
+		"  max(position) AS written FROM audit WHERE json_valid(entry) GROUP BY 1, 2, 3),"
+		" trimmed AS (SELECT host, failures FROM users GROUP BY 1, 2"
+		"  HAVING max(written) > max(sum(bytes), 8 << 20))"
+		" INSERT INTO audit_gaps SELECT host, failures, who, '', first, 0 FROM"
+		"  (SELECT host, failures, who, first, max(bytes) FROM users NATURAL JOIN trimmed"
+		"  GROUP BY 1, 2)"},
 	{},
 };
