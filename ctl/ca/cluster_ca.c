@@ -305,13 +305,17 @@ static enum exit_status run_cluster_invite(const struct invocation *call)
 	_cleanup_invitation_ struct invitation *invitation =
 		must_have(calloc(1, sizeof(*invitation)));
 	_cleanup_authority_ struct authority *authority = NULL;
+	const char *out = given_value(call, "--output");
 	enum exit_status status;
 
-	if (!given(call, "--request") && !given(call, "--output") && isatty(STDOUT_FILENO))
+	if (!given(call, "--request") && !out && isatty(STDOUT_FILENO))
 		return input_error(
 			"cluster invite: the invitation holds the secret key of the new host, "
 			"which should not stay on a terminal: write it into a file with --output "
 			"FILE");
+	if (out && !streq(out, "-") && private_file_is_special(out))
+		return input_error("%s: is not a regular file; for the standard output, give -",
+				   out);
 	status = authority_open(call, &authority);
 	if (status == EXIT_DONE)
 		status = cluster_config_seeds(call, invitation);

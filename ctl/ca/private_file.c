@@ -4,8 +4,16 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "ctl/ca/private_file.h"
+
+bool private_file_is_special(const char *path)
+{
+	struct stat node;
+
+	return lstat(path, &node) == 0 && !S_ISREG(node.st_mode);
+}
 
 int private_file_open(const char *path, struct prepared_file *file)
 {

@@ -4,8 +4,10 @@
  * A diagnostic reports a rule that could not be translated exactly. Its rank is its severity. */
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <string.h>
 
+#include "ctl/ca/private_file.h"
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
@@ -279,9 +281,20 @@ static void print_verified(const struct verification *verified)
 		verified->passed, verified->differences.nr);
 }
 
+static int write_through(const char *path, const char *text)
+{
+	_cleanup_close_ int fd =
+		open(path, O_WRONLY | O_CREAT | O_TRUNC | O_NOCTTY | O_CLOEXEC, 0600);
+
+	if (fd < 0)
+		return -errno;
+	return write_all(fd, text, strlen(text));
+}
+
 static bool written(const char *file, const char *text)
 {
-	const int r = file_replace(file, text, strlen(text));
+	const int r = private_file_is_special(file) ? write_through(file, text)
+						    : private_file_write(file, text);
 
 	if (r < 0)
 		print_error("%s: %s", file, strerror(-r));
@@ -295,6 +308,9 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 	const char *text = refused ? NULL : with_head(call, firewall, policy);
 	const char *file = firewall->output;
 
+	if (text && firewall->lists.nr > 0 && private_file_is_special(file))
+		return input_error(
+			"%s: is not a regular file, but long sets go into files beside it", file);
 	for (size_t i = 0; text && i < firewall->lists.nr; i++)
 		if (!written(firewall->lists.items[i].file, firewall->lists.items[i].text))
 			return EXIT_FAILED;

@@ -4,6 +4,7 @@
 #define PER_PROCESS _Thread_local
 #include <sys/stat.h>
 
+#include "common/base/arena.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "ctl/cli/api_probe.h"
 #include "selftests/support/world/world.h"
@@ -173,6 +174,22 @@ static void test_import(void)
 		CHECK(fails("import nsx --verify " DUMP, 2, "are for the formats"));
 		CHECK(fails("import openstack " DUMP, 2, "rules.v4:1:1"));
 		CHECK(fails("import pf " DUMP, 2, "is not a format"));
+	}
+	TEST("an output that is a pipe stays one: a policy goes into it, and a secret does not")
+	{
+		_cleanup_arena_ struct arena texts = {};
+		const char *path = arena_printf(&texts, "%s/pipe", host->folder);
+		_cleanup_close_ int fd = -1;
+		char got[4096] = "";
+		struct stat node;
+
+		if (mkfifo(path, 0600) == 0)
+			fd = open(path, O_RDWR | O_NONBLOCK);
+		CHECK(does(arena_printf(&texts, "import iptables --vport vm1 -o %s " DUMP, path)));
+		CHECK(read(fd, got, sizeof(got) - 1) > 0 && strstr(got, "service http"));
+		CHECK(fails(arena_printf(&texts, "cluster invite h9 --output %s", path), 2,
+			    "not a regular file"));
+		CHECK(lstat(path, &node) == 0 && S_ISFIFO(node.st_mode));
 	}
 }
 
