@@ -68,6 +68,7 @@ struct http_call {
 	X(easy_cleanup)        \
 	X(easy_escape)         \
 	X(easy_getinfo)        \
+	X(easy_header)         \
 	X(easy_init)           \
 	X(easy_setopt)         \
 	X(easy_strerror)       \
@@ -256,6 +257,18 @@ static void call_free(struct http_call *call)
 	free(call);
 }
 
+static bool ends_by_closing(CURL *easy)
+{
+	struct curl_header *encoding;
+	curl_off_t length = -1;
+
+	if (curl.easy_header(easy, "Transfer-Encoding", 0, CURLH_HEADER, -1, &encoding) ==
+	    CURLHE_OK)
+		return !strcasestr(encoding->value, "chunked");
+	curl.easy_getinfo(easy, CURLINFO_CONTENT_LENGTH_DOWNLOAD_T, &length);
+	return length < 0;
+}
+
 static void call_end(struct http_call *call, CURLcode code)
 {
 	struct http_result result = {.error = error_of(call, code),
@@ -265,8 +278,12 @@ static void call_end(struct http_call *call, CURLcode code)
 							    : curl.easy_strerror(code)};
 	http_done *done = call->done;
 	void *data = call->data;
+	curl_off_t retry_after_s = 0;
 
 	curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &result.status);
+	curl.easy_getinfo(call->easy, CURLINFO_RETRY_AFTER, &retry_after_s);
+	result.retry_after_s = (long)retry_after_s;
+	result.ends_by_closing = ends_by_closing(call->easy);
 	result.untrusted = code == CURLE_PEER_FAILED_VERIFICATION;
 	if (call->too_long)
 		result.text = "the answer is too long";

@@ -50,6 +50,9 @@ struct http_result {
 	int error;
 	bool untrusted; /* the server's certificate could not be verified */
 	long status;
+	long retry_after_s; /* from the header Retry-After; 0: there is none */
+	/* The answer has neither a length nor chunks, so it cannot be told from one that was cut. */
+	bool ends_by_closing;
 	const char *body;
 	size_t nr;
 	const char *text; /* error message */

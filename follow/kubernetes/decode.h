@@ -47,6 +47,12 @@ typedef bool kube_decoder(struct arena *arena, const json_t *object, void *recor
 kube_decoder kube_decode_namespace, kube_decode_node, kube_decode_pod, kube_decode_vm;
 kube_decoder kube_decode_service, kube_decode_slice;
 kube_decoder kube_decode_network_policy, kube_decode_multi_policy, kube_decode_cluster_policy;
+kube_decoder kube_decode_admin_policy, kube_decode_baseline_policy;
+
+/* These begin the titles of the two older kinds of cluster-wide policies, as kubectl abbreviates
+ * them. All three kinds may use the same name. */
+#define KUBE_ADMIN_PREFIX    "anp/"
+#define KUBE_BASELINE_PREFIX "banp/"
 
 /* Quotas per namespace, in bytes of JSON, for each kind of policy and for EndpointSlices. */
 #define KUBE_POLICY_QUOTA (4L << 20)

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Decodes NetworkPolicy, MultiNetworkPolicy and ClusterNetworkPolicy into struct kube_policy. A
- * part that is invalid or unknown fails closed: it allows nothing, and the policy gets a warning.
- * The parsing functions return whether their part is valid. */
+/* Decodes each kind of network policy into struct kube_policy. A part that is invalid or unknown
+ * fails closed: it allows nothing, and the policy gets a warning. The parsing functions return
+ * whether their part is valid. */
 #include "follow/kubernetes/decode.h"
 #include "policy/policy.h"
 
@@ -18,6 +18,14 @@ static const struct {
 static bool absent_or(const json_t *value, json_type type)
 {
 	return !value || json_is_null(value) || json_typeof(value) == type;
+}
+
+static bool has_only(const json_t *object, const char *first, const char *second)
+{
+	EACH_MEMBER (value, object)
+		if (!streq(KEY_OF(value), first) && !streq(KEY_OF(value), second))
+			return false;
+	return true;
 }
 
 /* ---- Selectors, prefixes and ports ----------------------------------------------------------- */
@@ -61,7 +69,8 @@ static bool read_selector(struct arena *arena, const json_t *given, const char *
 	const json_t *labels = JSON_AT(given, "matchLabels");
 	const json_t *expressions = JSON_AT(given, "matchExpressions");
 	bool valid = absent_or(given, JSON_OBJECT) && absent_or(labels, JSON_OBJECT) &&
-		     absent_or(expressions, JSON_ARRAY);
+		     absent_or(expressions, JSON_ARRAY) &&
+		     has_only(given, "matchLabels", "matchExpressions");
 
 	*selector = arena_new(arena, struct kube_requirement_list, 1);
 	EACH_MEMBER (value, labels) {
@@ -341,7 +350,14 @@ void kube_shrink_policy(struct arena *arena, void *record)
 	digest_egress(arena, policy);
 }
 
-/* ---- ClusterNetworkPolicy -------------------------------------------------------------------- */
+/* ---- ClusterNetworkPolicy, and its predecessors ---------------------------------------------- */
+
+/* What the API of ClusterNetworkPolicy has renamed since AdminNetworkPolicy. */
+struct cluster_api {
+	const char *allow; /* the action */
+	const char *ports; /* the member of a rule */
+	bool (*add_port)(struct arena *arena, struct kube_port_list *ports, const json_t *given);
+};
 
 /* Reads the subject, or a peer that selects pods. It has either "namespaces" or "pods". */
 static bool read_cluster_pods(struct arena *arena, const json_t *given, struct kube_peer *peer)
@@ -351,7 +367,8 @@ static bool read_cluster_pods(struct arena *arena, const json_t *given, struct k
 
 	if (!namespaces)
 		namespaces = JSON_AT(pods, "namespaceSelector");
-	return read_pods(arena, namespaces, JSON_AT(pods, "podSelector"), NULL, peer) && has_one;
+	return read_pods(arena, namespaces, JSON_AT(pods, "podSelector"), NULL, peer) && has_one &&
+	       has_only(pods, "namespaceSelector", "podSelector");
 }
 
 static bool add_domain(struct arena *arena, struct kube_peer_list *peers, const char *given)
@@ -415,13 +432,33 @@ static bool add_cluster_port(struct arena *arena, struct kube_port_list *ports, 
 			      TEXT_AT(given, "destinationNamedPort"));
 }
 
-/* Parses a ClusterNetworkPolicy rule. On failure, only rule->action is meaningful. */
-static bool read_cluster_rule(struct arena *arena, const json_t *given, struct kube_rule *rule)
+static bool add_admin_port(struct arena *arena, struct kube_port_list *ports, const json_t *given)
 {
-	const json_t *protocols = JSON_AT(given, "protocols");
+	const json_t *number = JSON_AT(given, "portNumber"), *range = JSON_AT(given, "portRange");
+	const enum kube_protocol protocol = kube_read_protocol(number ? number : range);
+
+	if (json_object_size(given) != 1 || protocol == KUBE_NO_PROTOCOL)
+		return false;
+	if (number)
+		return add_port_range(arena, ports, protocol, kube_read_port(number, "port"),
+				      kube_read_port(number, "port"));
+	if (range)
+		return add_port_range(arena, ports, protocol, kube_read_port(range, "start"),
+				      kube_read_port(range, "end"));
+	return add_named_port(arena, ports, KUBE_NO_PROTOCOL, TEXT_AT(given, "namedPort"));
+}
+
+static const struct cluster_api cluster_api = {"Accept", "protocols", add_cluster_port};
+static const struct cluster_api admin_api = {"Allow", "ports", add_admin_port};
+
+/* On failure, only rule->action is meaningful. */
+static bool read_cluster_rule(struct arena *arena, const struct cluster_api *api,
+			      const json_t *given, struct kube_rule *rule)
+{
+	const json_t *protocols = JSON_AT(given, api->ports);
 	const char *action = TEXT_AT(given, "action");
 
-	if (streq(action, "Accept"))
+	if (streq(action, api->allow))
 		rule->action = KUBE_ALLOW;
 	else if (streq(action, "Pass"))
 		rule->action = KUBE_PASS;
@@ -434,19 +471,20 @@ static bool read_cluster_rule(struct arena *arena, const json_t *given, struct k
 	if (json_array_size(protocols) > 0)
 		rule->ports = arena_new(arena, struct kube_port_list, 1);
 	EACH_ELEMENT (protocol, protocols)
-		if (!add_cluster_port(arena, rule->ports, protocol))
+		if (!api->add_port(arena, rule->ports, protocol))
 			return false;
 	return rule->peers->nr > 0 && absent_or(protocols, JSON_ARRAY);
 }
 
 /* The specification says how a rule fails closed: an Accept matches nothing, and a Deny or a Pass
  * denies all. */
-static void add_cluster_rules(struct arena *arena, struct kube_policy *policy,
-			      enum kube_direction direction, const json_t *spec, bool subject_valid)
+static void add_cluster_rules(struct arena *arena, const struct cluster_api *api,
+			      struct kube_policy *policy, enum kube_direction direction,
+			      const json_t *spec, bool subject_valid)
 {
 	EACH_ELEMENT (given, JSON_AT(spec, words[direction].rules)) {
 		struct kube_rule rule = new_rule(policy, direction, given_at);
-		const bool valid = read_cluster_rule(arena, given, &rule);
+		const bool valid = read_cluster_rule(arena, api, given, &rule);
 
 		if (!valid && rule.action == KUBE_ALLOW) {
 			warn_of_rule(arena, policy, &rule, "it accepts nothing");
@@ -464,27 +502,60 @@ static void add_cluster_rules(struct arena *arena, struct kube_policy *policy,
 	}
 }
 
-bool kube_decode_cluster_policy(struct arena *arena, const json_t *object, void *record)
+static void read_cluster_policy(struct arena *arena, const struct cluster_api *api,
+				const json_t *object, bool has_valid_tier,
+				struct kube_policy *policy)
 {
 	const json_t *spec = JSON_AT(object, "spec");
-	const char *tier = TEXT_AT(spec, "tier");
-	struct kube_policy *policy = record;
 	const bool valid = read_cluster_pods(arena, JSON_AT(spec, "subject"), &policy->subject) &&
-			   (streq(tier, "Admin") || streq(tier, "Baseline"));
+			   has_valid_tier;
 
-	policy->kind = "ClusterNetworkPolicy";
-	policy->title = kube_title(arena, object);
-	policy->tier = streq(tier, "Baseline") ? KUBE_BASELINE : KUBE_ADMIN;
-	policy->priority = kube_read_port(spec, "priority");
 	strings_add(arena, &policy->networks, POD_NETWORK);
 	if (!valid)
 		policy->warning = "spec.subject or spec.tier is not valid: it accepts nothing, and "
 				  "its other rules deny";
-	add_cluster_rules(arena, policy, KUBE_INGRESS, spec, valid);
-	add_cluster_rules(arena, policy, KUBE_EGRESS, spec, valid);
+	add_cluster_rules(arena, api, policy, KUBE_INGRESS, spec, valid);
+	add_cluster_rules(arena, api, policy, KUBE_EGRESS, spec, valid);
 	if (streq(TEXT_AT(object, "metadata", "annotations", "dfw/private-addresses"), "true"))
 		list_for_each (rule, &policy->rules)
 			rule->private_addresses = rule->action == KUBE_ALLOW;
 	digest_egress(arena, policy);
+}
+
+bool kube_decode_cluster_policy(struct arena *arena, const json_t *object, void *record)
+{
+	const char *tier = TEXT_AT(object, "spec", "tier");
+	struct kube_policy *policy = record;
+
+	policy->kind = "ClusterNetworkPolicy";
+	policy->title = kube_title(arena, object);
+	policy->tier = streq(tier, "Baseline") ? KUBE_BASELINE : KUBE_ADMIN;
+	policy->priority = kube_read_port(JSON_AT(object, "spec"), "priority");
+	read_cluster_policy(arena, &cluster_api, object,
+			    streq(tier, "Admin") || streq(tier, "Baseline"), policy);
+	return true;
+}
+
+bool kube_decode_admin_policy(struct arena *arena, const json_t *object, void *record)
+{
+	struct kube_policy *policy = record;
+
+	policy->kind = "AdminNetworkPolicy";
+	policy->title = arena_printf(arena, KUBE_ADMIN_PREFIX "%s", kube_title(arena, object));
+	policy->tier = KUBE_ADMIN;
+	policy->priority = kube_read_port(JSON_AT(object, "spec"), "priority");
+	read_cluster_policy(arena, &admin_api, object, true, policy);
+	return true;
+}
+
+bool kube_decode_baseline_policy(struct arena *arena, const json_t *object, void *record)
+{
+	struct kube_policy *policy = record;
+
+	policy->kind = "BaselineAdminNetworkPolicy";
+	policy->title = arena_printf(arena, KUBE_BASELINE_PREFIX "%s", kube_title(arena, object));
+	policy->tier = KUBE_BASELINE;
+	policy->priority = UINT16_MAX; /* it has none, and is the last resort */
+	read_cluster_policy(arena, &admin_api, object, true, policy);
 	return true;
 }

@@ -216,10 +216,10 @@ void kube_add_rule(struct translation *t, struct rule_origin origin, const char 
 	kube_items_put(&t->draft.rules, name, rule);
 }
 
-/* Returns the groups that any rule of the tier may name. */
-static json_t *common_groups(enum kube_tier tier)
+/* Returns the groups that the rules for Services may name. */
+static json_t *common_groups(bool is_for_services)
 {
-	if (tier != KUBE_SERVICES)
+	if (!is_for_services)
 		return json_array();
 	return json_pack("[{s:s, s:[]}, {s:s, s:[]}]", "name", ALL_NODES_4, "members", "name",
 			 ALL_NODES_6, "members");
@@ -234,16 +234,18 @@ static json_t *append_items(json_t *list, const struct policy_items *items)
 
 void kube_finish_policy(struct translation *t, enum kube_tier tier, json_t *denial)
 {
-	json_t *fallback = kube_tier_policy(t, tier, common_groups(tier), denial);
+	const bool is_for_services =
+		tier == KUBE_SERVICES || (tier == KUBE_DEFAULT && json_array_size(denial) > 0);
+	json_t *fallback = kube_tier_policy(t, tier, common_groups(is_for_services), denial);
 	struct draft *draft = &t->draft;
 
 	if (t->bytes_left < 0) {
 		kube_warn(t, "its rules are too many, so they are replaced by a denial");
 		draft->object.policy = fallback;
 	} else if (dict_size(&draft->rules) > 0) {
-		draft->object.policy =
-			kube_tier_policy(t, tier, append_items(common_groups(tier), &draft->groups),
-					 append_items(json_array(), &draft->rules));
+		draft->object.policy = kube_tier_policy(
+			t, tier, append_items(common_groups(is_for_services), &draft->groups),
+			append_items(json_array(), &draft->rules));
 		draft->object.fallback = fallback;
 	}
 }

@@ -31,14 +31,13 @@
 #include "follow/kubernetes/translate.h"
 #include "follow/kubernetes/watch.h"
 
-#define NICS_FILE    FOLLOWER_RUN_FOLDER "/cni-nics.json"
-#define CACHE_NS     (5 * SECOND_NS) /* between two readings of the runtime's cache */
-#define RELOAD_S     2		     /* the time that a runtime gets to load a changed chain */
-#define DNS_DEVICE   "nodelocaldns"  /* NodeLocal DNSCache answers at its addresses */
-#define NIC_ID_LEN   128
-#define BLOCKS_ASKED 4096 /* addresses in one request */
-#define CALLERS	     64
-#define REQUEST_MS   100 /* timeout for reading a request; dfw-cni retries if it expires */
+#define NICS_FILE  FOLLOWER_RUN_FOLDER "/cni-nics.json"
+#define CACHE_NS   (5 * SECOND_NS) /* between two readings of the runtime's cache */
+#define RELOAD_S   2		   /* the time that a runtime gets to load a changed chain */
+#define DNS_DEVICE "nodelocaldns"  /* NodeLocal DNSCache answers at its addresses */
+#define NIC_ID_LEN 128
+#define CALLERS	   64
+#define REQUEST_MS 100 /* timeout for reading a request; dfw-cni retries if it expires */
 
 #define CNI_ANSWER_FIELDS(F) \
 	F(optional_string, error, VIEWER, "why the vport does not enforce", .omit_empty = true)
@@ -50,6 +49,7 @@ MAP_DEFINE(kube_nic);
 struct cni_caller {
 	int fd;
 	char id[NIC_ID_LEN];
+	bool is_judged; /* see must_close_services() */
 };
 
 struct kubernetes {
@@ -194,6 +194,7 @@ static int take_request(struct follow *follow, struct kubernetes *kube, struct c
 	if (away)
 		return fail(-EAGAIN, "%s", away);
 	caller->id[0] = '\0';
+	caller->is_judged = false;
 	if (r < 0 || is_left_to_others(kube, &nic))
 		return r;
 	if (streq(nic.network, POD_NETWORK))
@@ -395,7 +396,7 @@ static int leave_kubernetes(struct follow *follow)
 
 /* ---- The reader ------------------------------------------------------------------------------ */
 
-static void warn_of_unknown_version(struct follow *follow, const struct kube_stream *stream)
+static void report_unknown_version(struct follow *follow, const struct kube_stream *stream)
 {
 	const struct kube_resource *resource = stream->resource;
 	_cleanup_arena_ struct arena arena = {};
@@ -405,11 +406,11 @@ static void warn_of_unknown_version(struct follow *follow, const struct kube_str
 		follow_remove(follow, resource->name);
 		return;
 	}
-	strings_add(&arena, &object.warnings,
+	strings_add(&arena, &object.errors,
 		    arena_printf(&arena,
-				 "the API server has /%s, but no %s of a version "
-				 "that dfw knows: its policies are not followed",
-				 resource->group, resource->kind));
+				 "the API server has no %s of a version that dfw knows, so these "
+				 "objects are not followed: serve %s, or upgrade dfw",
+				 resource->kind, resource->versions[0]));
 	follow_put(follow, resource->name, &object);
 }
 
@@ -495,27 +496,40 @@ static void list_tested_labels(void *state, const struct string_map *guest, stru
 	kube_tested_labels(kube->translation, namespace, keys);
 }
 
+static void report_conflicts(struct follow *follow, const struct service_denial_list *denials)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct follow_object object = {};
+
+	list_for_each (denial, denials)
+		if (denial->conflict)
+			strings_add(&arena, &object.errors,
+				    arena_printf(&arena,
+						 "%s: the rule %s it the Service: change that to "
+						 "`pass`, or put it first",
+						 denial->key, denial->conflict));
+	if (object.errors.nr > 0)
+		follow_put(follow, "denied endpoints", &object);
+	else
+		follow_remove(follow, "denied endpoints");
+}
+
 /* Pauses between its runs, so that many endpoints do not slow each round down. */
-static void close_blocked_services(struct follow *follow, struct kubernetes *kube)
+static void close_denied_services(struct follow *follow, struct kubernetes *kube)
 {
 	const uint64_t began_ns = monotonic_ns();
 	_cleanup_arena_ struct arena arena = {};
-	struct string_list all, found, blocked = {};
+	struct block_answer answer;
 
 	if (began_ns < kube->blocks_due_ns)
 		return;
-	all = kube_outside_endpoints(kube->translation, &arena);
-	for (size_t i = 0; i < all.nr; i += BLOCKS_ASKED) {
-		const struct block_query query = {
-			{.items = all.items + i, .nr = MIN(all.nr - i, BLOCKS_ASKED)}};
-
-		if (follow_query(follow, follower_blocks, &arena, &query, &found) < 0)
-			return failure_forget();
-		strings_extend(&arena, &blocked, &found);
-	}
-	kube->blocks_due_ns = began_ns + MIN(20 * (monotonic_ns() - began_ns), 5 * SECOND_NS);
-	kube_block_endpoints(kube->translation, &blocked);
+	if (kube_ask_for_denials(follow, kube->translation, NULL, &arena, &answer) < 0)
+		return failure_forget();
+	kube->blocks_due_ns = began_ns + MIN(20 * (monotonic_ns() - began_ns), 10 * SECOND_NS);
+	kube_block_endpoints(kube->translation, &answer.blocked);
+	kube_close_services(kube->translation, &answer.denials);
 	kube_translate(kube->translation, hand_over, follow);
+	report_conflicts(follow, &answer.denials);
 }
 
 static void find_dns_cache(struct kubernetes *kube)
@@ -557,7 +571,7 @@ static bool must_await_policy(struct follow *follow, struct kubernetes *kube)
 static int read_kubernetes(struct follow *follow, void *state)
 {
 	struct kubernetes *kube = state;
-	char why[512] = "dfw-follow waits for the API server";
+	char why[512];
 	long wait_ms;
 	int r;
 
@@ -573,8 +587,7 @@ static int read_kubernetes(struct follow *follow, void *state)
 	follow_wake_in(follow, wait_ms);
 	listen_for_cni(kube);
 	if (r < 0) {
-		if (r != -EINPROGRESS)
-			snprintf(why, sizeof(why), "%s", failure_text(r));
+		snprintf(why, sizeof(why), "%s", failure_text(r));
 		accept_callers(follow, kube, why);
 		return fail(r, "%s", why);
 	}
@@ -592,24 +605,48 @@ static int read_kubernetes(struct follow *follow, void *state)
 	kube_translate(kube->translation, hand_over, follow);
 	if (kube_take_policy_change(kube->translation))
 		follow_review_labels(follow);
-	close_blocked_services(follow, kube);
+	close_denied_services(follow, kube);
 	for (size_t i = 0; i < kube->watch.nr_streams; i++)
-		warn_of_unknown_version(follow, &kube->watch.streams[i]);
+		report_unknown_version(follow, &kube->watch.streams[i]);
 	kube->whole = true;
 	return 0;
+}
+
+/* dfwd can judge a pod's calls to Services only once the pod has its vport. If some are denied, the
+ * pod waits one more round for the rules that close them. */
+static bool must_close_services(struct follow *follow, struct kubernetes *kube, const char *id)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct block_answer answer;
+	const int r = kube_ask_for_denials(follow, kube->translation, id, &arena, &answer);
+
+	if (r == 0 && answer.denials.nr == 0)
+		return false;
+	kube->blocks_due_ns = 0;
+	follow_wake_in(follow, 0);
+	return true;
 }
 
 static void answer_callers(struct follow *follow, void *state)
 {
 	struct kubernetes *kube = state;
+	size_t nr_waiting = 0;
 
 	for (size_t i = 0; i < kube->nr_callers; i++) {
-		const char *id = kube_vport_id(kube->translation, kube->callers[i].id);
+		struct cni_caller caller = kube->callers[i];
+		const char *id = kube_vport_id(kube->translation, caller.id);
+		const char *error = "dfw-follow cannot save the NIC, or has lost the API server";
 
-		answer_cni(kube->callers[i].fd, !kube->whole ? "dfw-follow cannot save the NIC"
-							     : follow_vport_unready(follow, id));
+		if (kube->whole)
+			error = follow_vport_unready(follow, id);
+		if (!error && !caller.is_judged && must_close_services(follow, kube, id)) {
+			caller.is_judged = true;
+			kube->callers[nr_waiting++] = caller;
+			continue;
+		}
+		answer_cni(caller.fd, error);
 	}
-	kube->nr_callers = 0;
+	kube->nr_callers = nr_waiting;
 }
 
 static int check_yes_or_no(const struct follow *follow, const char *key)

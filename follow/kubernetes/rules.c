@@ -225,8 +225,13 @@ static void write_rules(struct translation *t, const struct kube_policy *policy,
 
 static void pass_on_warning(struct translation *t, const struct kube_policy *policy)
 {
+	struct follow_object *object = &t->draft.object;
+	const bool is_enforced = policy->networks.nr > 0;
+
 	if (policy->warning)
-		kube_warn(t, "%s %s: %s", policy->kind, policy->title, policy->warning);
+		strings_add(&t->scratch, is_enforced ? &object->warnings : &object->errors,
+			    arena_printf(&t->scratch, "%s %s: %s", policy->kind, policy->title,
+					 policy->warning));
 }
 
 static int by_precedence(const void *left, const void *right)
@@ -248,17 +253,26 @@ static void list_policies(struct translation *t, struct kube_policy_list *list,
 		*list_push(&t->scratch, list) = *policy;
 }
 
+static void index_by_title(struct kube_policy_dict *index, const struct kube_policy_dict *policies)
+{
+	dict_for_each (policy, policies)
+		dict_put_counted(index, policy->title, policy);
+}
+
 void kube_sort_cluster_policies(struct translation *t)
 {
-	const struct kube_policy_dict *stored = kube_cluster_policies(t->store, "");
+	_cleanup_dict_ struct kube_policy_dict stored = {};
 	struct kube_policy_list sorted = {};
 
-	list_policies(t, &sorted, stored);
+	index_by_title(&stored, kube_cluster_policies(t->store, ""));
+	index_by_title(&stored, kube_admin_policies(t->store, ""));
+	index_by_title(&stored, kube_baseline_policies(t->store, ""));
+	list_policies(t, &sorted, &stored);
 	list_sort(&sorted, by_precedence);
 	dict_clear(&t->cluster_policies);
 	list_for_each (policy, &sorted)
 		dict_put_counted(&t->cluster_policies, policy->title,
-				 dict_get(stored, policy->title));
+				 dict_get(&stored, policy->title));
 }
 
 void kube_write_namespace(struct translation *t, const char *name)

@@ -275,20 +275,9 @@ void kube_find_frontends(struct translation *t, const char *namespace)
 	else
 		dict_remove(&t->frontends, namespace);
 	kube_schedule(t, PHASE_CALLERS, namespace);
+	kube_schedule(t, PHASE_CLOSINGS, namespace);
 	dict_for_each_key (owner, &t->classes)
 		kube_schedule_pair(t, owner, namespace);
-}
-
-struct string_list kube_outside_endpoints(const struct translation *t, struct arena *arena)
-{
-	struct string_list list = {};
-
-	dict_for_each (all, &t->frontends)
-		dict_for_each (slice, kube_slices(t->store, dict_key(all)))
-			list_for_each (address, &slice->addresses)
-				if (!dict_has(&all->pods, *address))
-					strings_add(arena, &list, *address);
-	return list;
 }
 
 void kube_block_endpoints(struct translation *t, const struct string_list *addresses)

@@ -32,6 +32,7 @@ enum kube_phase {
 	PHASE_NAMESPACE, /* by namespace: the rules of its policies */
 	PHASE_FRONTENDS, /* by namespace: its Services and host ports, with their endpoints */
 	PHASE_CALLERS,	 /* per namespace: the rules for masqueraded connections to its Services */
+	PHASE_CLOSINGS,	 /* per namespace: the rules for endpoints that the operator denies */
 	/* per owner (a namespace or the cluster): its pods, grouped by egress rules */
 	PHASE_CLASSES,
 	/* per "OWNER/NAMESPACE": the owner's egress verdicts for the namespace's Services */
@@ -141,6 +142,9 @@ struct translation {
 	DICT_OF(const struct frontends) frontends; /* each namespace's Services and host ports */
 	struct string_set blocked;		   /* see kube_block_endpoints() */
 	struct string_set dns_cache;		   /* see kube_set_dns_cache() */
+	/* By a Service's port: the pods to which the operator denies an endpoint, in a tier before
+	 * the follower's and in one after them. */
+	struct string_sets closed_early, closed_late;
 	/* pods with egress rules, by class owner and pod */
 	DICT_OF(struct sender_dict) senders;
 	/* by namespace and pod: tags of egress classes that the pod has left */
@@ -337,6 +341,7 @@ void kube_write_cluster_policy(struct translation *t, const char *name);
 void kube_write_namespace(struct translation *t, const char *name);
 void kube_find_frontends(struct translation *t, const char *namespace);
 void kube_write_callers(struct translation *t, const char *namespace);
+void kube_write_closings(struct translation *t, const char *namespace);
 void kube_find_classes(struct translation *t, const char *owner);
 void kube_judge_pair(struct translation *t, const char *name);
 void kube_write_calls(struct translation *t, const char *owner);

@@ -15,6 +15,8 @@ enum kube_kind {
 	KUBE_KIND_VM,
 	KUBE_KIND_NETWORK_POLICY,
 	KUBE_KIND_CLUSTER_POLICY,
+	KUBE_KIND_ADMIN_POLICY,
+	KUBE_KIND_BASELINE_POLICY,
 	KUBE_KIND_NODE,
 	KUBE_KIND_SERVICE,
 	KUBE_KIND_SLICE,
@@ -24,10 +26,8 @@ enum kube_kind {
 struct kube_resource {
 	const char *name; /* the plural used in the API's URLs, such as "pods" */
 	const char *kind;
-	const char *group; /* URL path of its API group, such as "apis/networking.k8s.io" */
-	/* API versions, newest first. A final "" probes whether the API group has any other
-	 * version. */
-	const char *versions[4];
+	const char *group;	 /* URL path of its API group, such as "apis/networking.k8s.io" */
+	const char *versions[3]; /* API versions, newest first, and then NULL */
 	bool cluster_scoped;
 	bool custom;	/* a custom resource, which may not be installed */
 	bool secondary; /* watched even if dfw filters only secondary (Multus) networks */
@@ -92,6 +92,8 @@ KUBE_ACCESSOR(kube_multi_policies, KUBE_KIND_MULTI_POLICY, kube_policy)
 KUBE_ACCESSOR(kube_vms, KUBE_KIND_VM, kube_vm)
 KUBE_ACCESSOR(kube_network_policies, KUBE_KIND_NETWORK_POLICY, kube_policy)
 KUBE_ACCESSOR(kube_cluster_policies, KUBE_KIND_CLUSTER_POLICY, kube_policy)
+KUBE_ACCESSOR(kube_admin_policies, KUBE_KIND_ADMIN_POLICY, kube_policy)
+KUBE_ACCESSOR(kube_baseline_policies, KUBE_KIND_BASELINE_POLICY, kube_policy)
 KUBE_ACCESSOR(kube_nodes, KUBE_KIND_NODE, kube_node)
 KUBE_ACCESSOR(kube_services, KUBE_KIND_SERVICE, kube_service)
 KUBE_ACCESSOR(kube_slices, KUBE_KIND_SLICE, kube_slice)

@@ -12,11 +12,23 @@ static void (*const phases[KUBE_PHASES])(struct translation *t, const char *name
 	[PHASE_NAMESPACE] = kube_write_namespace,
 	[PHASE_FRONTENDS] = kube_find_frontends,
 	[PHASE_CALLERS] = kube_write_callers,
+	[PHASE_CLOSINGS] = kube_write_closings,
 	[PHASE_CLASSES] = kube_find_classes,
 	[PHASE_PAIR] = kube_judge_pair,
 	[PHASE_CALLS] = kube_write_calls,
 	[PHASE_NODE] = kube_write_node,
 };
+
+static void note_cluster_policies(struct translation *t, const char *title_prefix,
+				  const struct string_set *names)
+{
+	kube_sort_cluster_policies(t);
+	t->policies_changed = true;
+	kube_invalidate(t, TOPIC_CLUSTER_POLICIES, "");
+	dict_for_each_key (name, names)
+		kube_schedule(t, PHASE_CLUSTER,
+			      arena_printf(&t->scratch, "%s%s", title_prefix, name));
+}
 
 /* Schedules the steps for these changed objects, and adds the affected pods to `keys`, as
  * "NAMESPACE/NAME". */
@@ -55,11 +67,13 @@ static void note_changes(struct translation *t, enum kube_kind kind, const char 
 		kube_schedule(t, PHASE_FRONTENDS, namespace);
 		break;
 	case KUBE_KIND_CLUSTER_POLICY:
-		kube_sort_cluster_policies(t);
-		t->policies_changed = true;
-		kube_invalidate(t, TOPIC_CLUSTER_POLICIES, "");
-		dict_for_each_key (name, names)
-			kube_schedule(t, PHASE_CLUSTER, name);
+		note_cluster_policies(t, "", names);
+		break;
+	case KUBE_KIND_ADMIN_POLICY:
+		note_cluster_policies(t, KUBE_ADMIN_PREFIX, names);
+		break;
+	case KUBE_KIND_BASELINE_POLICY:
+		note_cluster_policies(t, KUBE_BASELINE_PREFIX, names);
 		break;
 	case KUBE_KIND_NETWORK_POLICY:
 	case KUBE_KIND_MULTI_POLICY:
@@ -130,6 +144,8 @@ void kube_translation_free(struct translation *t)
 	dict_clear(&t->cluster_objects);
 	dict_clear(&t->frontends);
 	dict_clear(&t->blocked);
+	dict_clear(&t->closed_early);
+	dict_clear(&t->closed_late);
 	dict_clear(&t->dns_cache);
 	dict_clear(&t->senders);
 	dict_clear(&t->outdated_tags);

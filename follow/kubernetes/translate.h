@@ -6,6 +6,7 @@
  * vports, rules and group members. */
 
 #include "follow/kubernetes/store.h"
+#include "ops/policy/service_endpoints.h"
 
 /* Receives a translated object, which is valid only during the call. NULL means that it was
  * deleted. */
@@ -33,10 +34,14 @@ void kube_tested_labels(const struct translation *t, const char *only, struct st
 /* Returns whether a policy has changed since the last call. */
 bool kube_take_policy_change(struct translation *t);
 
-/* Returns the addresses of the serving endpoints that are not pods. */
-struct string_list kube_outside_endpoints(const struct translation *t, struct arena *arena);
-/* Names those that the operator has blocked. They have no vport, so their Services are closed. */
+/* Asks dfwd which endpoints of Services the operator denies, to all pods or `only` to the vport
+ * with this id. Returns 0 or fail(). */
+int kube_ask_for_denials(const struct follow *follow, const struct translation *t, const char *only,
+			 struct arena *arena, struct block_answer *answer);
+/* Names the blocked endpoints. They have no vport, so their Services are closed. */
 void kube_block_endpoints(struct translation *t, const struct string_list *addresses);
+/* Names the ports that the operator's rules close to some pods. */
+void kube_close_services(struct translation *t, const struct service_denial_list *denials);
 
 /* Names the addresses at which this node answers DNS itself, in place of their Services. */
 void kube_set_dns_cache(struct translation *t, const struct string_list *addresses);

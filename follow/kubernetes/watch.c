@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps a local cache in sync with the Kubernetes API server: lists each resource in pages, and
- * then watches it. */
+ * then watches it. As in client-go, a request that fails for a passing reason is repeated from the
+ * same place, and only a place that the server has rejected leads to a new list. */
 #include <poll.h>
 #include <sodium.h>
 
@@ -16,8 +17,11 @@
 #define PAGE_OBJECTS 500
 #define LIST_MS	     90000
 #define WATCH_S	     300
-#define ABSENT_MS    3000 /* polling interval for a custom resource that is not installed */
-#define SERVE_MS     20	  /* maximum time spent on one burst of events */
+#define SERVE_MS     20	 /* maximum time spent on one burst of events */
+#define MAX_PAUSE_S  300 /* the longest Retry-After that is obeyed */
+#define DEFINITIONS  "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
+
+enum { STATUS_OK = 200, STATUS_NOT_FOUND = 404, STATUS_TOO_MANY = 429, STATUS_SERVER_ERROR = 500 };
 
 static json_t *parse_answer(const char *bytes, size_t nr)
 {
@@ -32,66 +36,150 @@ static void set_cursor(struct kube_stream *stream, const char *text)
 	stream->cursor = text && text[0] ? strdup(text) : NULL;
 }
 
-/* Restarts with a full list. The retry is jittered, so that the nodes do not overload a recovering
+/* ---- Failures -------------------------------------------------------------------------------- */
+
+/* Sets the time of the next request. It is jittered, so that the nodes do not overload a recovering
  * server. */
-static void stream_failed(struct kube_stream *stream, const char *why)
+static void back_off(struct kube_stream *stream, long retry_after_s)
 {
 	const uint32_t pause_ms = 250U << sooner_of(stream->failures++, 3);
+	const int64_t asked_ms = 1000 * sooner_of(retry_after_s, MAX_PAUSE_S);
 
+	stream->due_ms = monotonic_ms() + MAX(pause_ms, asked_ms) + randombytes_uniform(pause_ms);
+}
+
+static void repeat_later(struct kube_stream *stream, long status, long retry_after_s,
+			 const char *why)
+{
+	back_off(stream, retry_after_s);
+	stream->is_throttled = status == STATUS_TOO_MANY;
 	snprintf(stream->why, sizeof(stream->why), "%s", why);
 	for (char *at = stream->why; *at; at++)
 		if (*at < ' ' || *at > '~')
 			*at = '?';
-	stream->whole = stream->watches = false;
-	stream->due_ms = monotonic_ms() + pause_ms + randombytes_uniform(pause_ms);
+}
+
+/* Lets the next request begin a list of the resource's objects. */
+static void rewind_stream(struct kube_stream *stream)
+{
+	stream->watches = stream->awaits_definition = false;
 	kube_table_clear(&stream->listed);
 	set_cursor(stream, NULL);
 }
 
-static void end_list(struct kube_stream *stream)
+static void list_anew(struct kube_stream *stream, const char *why)
 {
-	stream->misses = 0;
-	stream->whole = true;
+	repeat_later(stream, 0, 0, why);
+	rewind_stream(stream);
+	stream->whole = false;
+}
+
+static void request_failed(struct kube_stream *stream, const struct http_result *result,
+			   const char *message)
+{
+	if (result->error)
+		repeat_later(stream, 0, 0, result->text);
+	else if (result->status == STATUS_TOO_MANY || result->retry_after_s > 0)
+		repeat_later(stream, result->status, result->retry_after_s, message);
+	else if (result->status >= STATUS_SERVER_ERROR && !stream->watches)
+		repeat_later(stream, result->status, 0, message);
+	else
+		list_anew(stream, message);
+}
+
+static void note_success(struct kube_stream *stream)
+{
+	stream->is_throttled = false;
 	stream->why[0] = '\0';
 }
 
-/* Tries the resource's next API version. If none is left, the resource counts as absent. But if its
- * API group exists, the objects may live on in a version unknown to dfw, so the stored ones are
- * kept. */
-static void miss_version(struct kube_stream *stream, bool exists)
+/* ---- Custom resources that are missing ------------------------------------------------------- */
+
+/* Tries the resource's next API version, or else asks for its definition. */
+static void miss_version(struct kube_stream *stream)
 {
-	const char *const *versions = stream->resource->versions;
 	unsigned int nr = 1;
 
-	while (versions[nr])
+	while (stream->resource->versions[nr])
 		nr++;
-	if (!versions[stream->version][0])
-		stream->foreign = exists;
 	stream->version = (stream->version + 1) % nr;
 	if (++stream->misses < nr)
 		return;
-	if (!stream->foreign)
-		kube_table_replace(stream->table, stream->resource, &(struct kube_table){});
-	end_list(stream);
-	stream->version = 0;
-	stream->due_ms = monotonic_ms() + ABSENT_MS;
+	stream->misses = stream->version = 0;
+	stream->awaits_definition = true;
 }
+
+static bool is_established(const json_t *definition)
+{
+	EACH_ELEMENT (condition, JSON_AT(definition, "status", "conditions"))
+		if (streq(TEXT_AT(condition, "type"), "Established"))
+			return streq(TEXT_AT(condition, "status"), "True");
+	return false;
+}
+
+static bool serves_known_version(const struct kube_resource *resource, const json_t *definition)
+{
+	EACH_ELEMENT (version, JSON_AT(definition, "spec", "versions"))
+		for (const char *const *known = resource->versions; *known; known++)
+			if (json_is_true(JSON_AT(version, "served")) &&
+			    streq(TEXT_AT(version, "name"), *known))
+				return true;
+	return false;
+}
+
+/* If the definition exists, the objects may live on in a version unknown to dfw, so the stored ones
+ * are kept. */
+static void take_definition(struct kube_stream *stream, const json_t *page)
+{
+	const json_t *definition = json_array_get(JSON_AT(page, "items"), 0);
+	const bool exists = is_established(definition);
+
+	/* It is newer than the refusal of the list, or that came from another API server. */
+	if (exists && serves_known_version(stream->resource, definition)) {
+		rewind_stream(stream);
+		back_off(stream, 0);
+		return;
+	}
+	stream->foreign = exists;
+	if (!exists)
+		kube_table_replace(stream->table, stream->resource, &(struct kube_table){});
+	set_cursor(stream, TEXT_AT(page, "metadata", "resourceVersion"));
+	stream->whole = stream->watches = true;
+}
+
+/* A server without any definitions cannot announce the resource, and is asked again rarely. */
+static void miss_definitions(struct kube_stream *stream)
+{
+	note_success(stream);
+	take_definition(stream, NULL);
+	rewind_stream(stream);
+	stream->due_ms = monotonic_ms() + 1000L * WATCH_S;
+}
+
+/* ---- Lists and watches ----------------------------------------------------------------------- */
 
 static void take_page(struct kube_stream *stream, const json_t *page)
 {
 	const char *next_page = TEXT_AT(page, "metadata", "continue");
 
 	stream->foreign = false;
+	stream->misses = 0;
 	EACH_ELEMENT (object, JSON_AT(page, "items"))
 		kube_table_put(&stream->listed, stream->resource, object, false);
-	stream->watches = !*next_page;
 	if (*next_page) {
+		stream->failures = 0;
 		set_cursor(stream, next_page);
 		return;
 	}
 	set_cursor(stream, TEXT_AT(page, "metadata", "resourceVersion"));
 	kube_table_replace(stream->table, stream->resource, &stream->listed);
-	end_list(stream);
+	stream->whole = stream->watches = true;
+}
+
+static bool is_list(const struct http_result *result, const json_t *page)
+{
+	return result->status == STATUS_OK && json_is_array(JSON_AT(page, "items")) &&
+	       *TEXT_AT(page, "metadata", "resourceVersion");
 }
 
 static void on_list_page(void *data, const struct http_result *result)
@@ -99,50 +187,73 @@ static void on_list_page(void *data, const struct http_result *result)
 	struct kube_stream *stream = data;
 	const bool splits =
 		stream->page > 1 && (result->error == -EMSGSIZE || result->nr > PAGE_BYTES);
-	const bool asks_group = !stream->resource->versions[stream->version][0];
+	const bool is_missing =
+		result->status == STATUS_NOT_FOUND && stream->resource->custom && !stream->cursor;
 	_cleanup_json_ json_t *page =
 		result->error || splits ? NULL : parse_answer(result->body, result->nr);
-	const json_t *metadata = json_object_get(page, "metadata");
 
 	stream->call = NULL;
 	if (splits) {
 		stream->page = (stream->page + 3) / 4;
-	} else if (result->error) {
-		stream_failed(stream, result->text);
-	} else if (asks_group ||
-		   (result->status == 404 && stream->resource->custom && !stream->cursor)) {
-		miss_version(stream, result->status == 200);
-	} else if (result->status != 200 || !json_is_array(json_object_get(page, "items")) ||
-		   !*json_text_or(metadata, "resourceVersion", "")) {
-		stream_failed(stream, json_text_or(page, "message", "the answer is no list"));
+	} else if (is_missing && stream->awaits_definition) {
+		miss_definitions(stream);
+	} else if (is_missing) {
+		miss_version(stream);
+	} else if (!is_list(result, page)) {
+		request_failed(stream, result,
+			       json_text_or(page, "message", "the answer is no list"));
+	} else if (stream->awaits_definition) {
+		note_success(stream);
+		take_definition(stream, page);
 	} else {
 		if (result->nr < PAGE_BYTES / 4)
 			stream->page = MIN(2 * stream->page, PAGE_OBJECTS);
+		note_success(stream);
 		take_page(stream, page);
 	}
 }
 
-/* Handles one line of a watch. An error arrives either as an ERROR event, or as the body of a
- * response whose HTTP status is not 200. */
+/* Handles the Status of an event of the type ERROR. */
+static void take_watch_error(struct kube_stream *stream, const json_t *status)
+{
+	const char *message = json_text_or(status, "message", "an event is not valid");
+
+	stream->abandons_call = true;
+	if (json_number(status, "code") == STATUS_TOO_MANY)
+		repeat_later(stream, STATUS_TOO_MANY,
+			     json_number(JSON_AT(status, "details"), "retryAfterSeconds"), message);
+	else
+		list_anew(stream, message);
+}
+
 static void on_watch_line(void *data, const char *line, size_t nr)
 {
 	struct kube_stream *stream = data;
 	_cleanup_json_ json_t *event = parse_answer(line, nr);
 	const json_t *object = json_object_get(event, "object");
 	const char *type = json_text_or(event, "type", "ERROR");
-	const char *version = json_text(json_object_get(object, "metadata"), "resourceVersion");
+	const char *version = TEXT_AT(object, "metadata", "resourceVersion");
 
-	if (!stream->watches)
+	if (stream->abandons_call)
 		return;
-	if (strcmp(type, "ERROR") == 0 || !version) {
-		stream_failed(stream,
-			      json_text_or(object ?: event, "message", "an event is not valid"));
+	if (http_status(stream->call) != STATUS_OK) {
+		snprintf(stream->refusal, sizeof(stream->refusal), "%s", TEXT_AT(event, "message"));
 		return;
 	}
-	if (strcmp(type, "BOOKMARK") != 0)
-		kube_table_put(stream->table, stream->resource, object, streq(type, "DELETED"));
+	if (streq(type, "ERROR") || !*version) {
+		take_watch_error(stream, object);
+		return;
+	}
 	set_cursor(stream, version);
 	stream->failures = 0;
+	if (streq(type, "BOOKMARK"))
+		return;
+	if (stream->awaits_definition) {
+		stream->abandons_call = true;
+		rewind_stream(stream);
+	} else {
+		kube_table_put(stream->table, stream->resource, object, streq(type, "DELETED"));
+	}
 }
 
 static void on_watch_end(void *data, const struct http_result *result)
@@ -150,9 +261,16 @@ static void on_watch_end(void *data, const struct http_result *result)
 	struct kube_stream *stream = data;
 
 	stream->call = NULL;
-	if (stream->watches && (result->error || result->status != 200))
-		stream_failed(stream, result->error ? result->text : "the watch is refused");
+	if (stream->abandons_call)
+		return;
+	if (result->error || result->status != STATUS_OK)
+		request_failed(stream, result,
+			       *stream->refusal ? stream->refusal : "the watch is refused");
+	else
+		note_success(stream);
 }
+
+/* ---- Requests -------------------------------------------------------------------------------- */
 
 int kube_watch_authorize(const struct kube_watch *watch)
 {
@@ -171,21 +289,29 @@ int kube_watch_authorize(const struct kube_watch *watch)
 	return 0;
 }
 
-static const char *request_path(struct arena *arena, const struct kube_stream *stream)
+/* Returns the URL of the stream's collection, ready for further parameters. */
+static const char *collection_path(struct arena *arena, const struct kube_stream *stream)
 {
 	const struct kube_resource *resource = stream->resource;
-	const char *version = resource->versions[stream->version];
-	const char *cursor = http_escape(arena, string_or(stream->cursor, ""));
 
-	if (!*version)
-		return arena_printf(arena, "/%s", resource->group);
+	if (stream->awaits_definition)
+		return arena_printf(arena, "%s?fieldSelector=metadata.name%%3D%s.%s&", DEFINITIONS,
+				    resource->name, resource->group + strlen("apis/"));
+	return arena_printf(arena, "/%s/%s/%s?", resource->group,
+			    resource->versions[stream->version], resource->name);
+}
+
+static const char *request_path(struct arena *arena, const struct kube_stream *stream)
+{
+	const char *cursor = http_escape(arena, string_or(stream->cursor, ""));
+	const char *collection = collection_path(arena, stream);
+
 	if (stream->watches)
-		return arena_printf(arena,
-				    "/%s/%s/%s?watch=1&allowWatchBookmarks=1&timeoutSeconds=%d&"
-				    "resourceVersion=%s",
-				    resource->group, version, resource->name, WATCH_S, cursor);
-	return arena_printf(arena, "/%s/%s/%s?limit=%u&continue=%s", resource->group, version,
-			    resource->name, stream->page, cursor);
+		return arena_printf(
+			arena,
+			"%swatch=1&allowWatchBookmarks=1&timeoutSeconds=%d&resourceVersion=%s",
+			collection, WATCH_S, cursor);
+	return arena_printf(arena, "%slimit=%u&continue=%s", collection, stream->page, cursor);
 }
 
 static int begin_stream(struct kube_stream *stream)
@@ -196,26 +322,65 @@ static int begin_stream(struct kube_stream *stream)
 
 	if (r < 0)
 		return r;
+	stream->refusal[0] = '\0';
 	/* List again if there is no resourceVersion, since a watch from now on would miss earlier
 	 * deletions. */
 	if (!stream->cursor)
 		stream->watches = false;
-	if (!stream->watches) {
-		stream->due_ms = 0;
+	if (!stream->watches)
 		return http_get(http, 0, request_path(&arena, stream), LIST_MS, NULL, on_list_page,
 				stream, &stream->call);
-	}
 	/* A server that ends each watch at once must not be asked without a pause. */
 	stream->due_ms = monotonic_ms() + 1000;
 	return http_get(http, 0, request_path(&arena, stream), 1000L * WATCH_S + 30000,
 			on_watch_line, on_watch_end, stream, &stream->call);
 }
 
+static void advance_stream(struct kube_stream *stream, int64_t now_ms)
+{
+	int r;
+
+	if (stream->abandons_call)
+		http_cancel(TAKE_PTR(stream->call));
+	stream->abandons_call = false;
+	if (stream->call && stream->watches && http_status(stream->call) == STATUS_OK)
+		note_success(stream);
+	if (stream->call || stream->due_ms > now_ms)
+		return;
+	r = begin_stream(stream);
+	if (r < 0)
+		repeat_later(stream, 0, 0, failure_text(r));
+}
+
+/* Returns 0 if the store is in sync, or fail(). A failure is named before a delay. */
+static int check_streams(const struct kube_watch *watch)
+{
+	const struct kube_stream *throttled = NULL;
+	bool is_starting = false;
+
+	for (size_t i = 0; i < watch->nr_streams; i++) {
+		const struct kube_stream *stream = &watch->streams[i];
+
+		if (stream->is_throttled)
+			throttled = stream;
+		else if (stream->why[0])
+			return fail(-EIO, "the API server does not give the %s: %s",
+				    stream->resource->name, stream->why);
+		if (!stream->whole || (stream->watches && !stream->call))
+			is_starting = true;
+	}
+	if (throttled)
+		return fail_quietly(-EINPROGRESS, "the API server is too busy to give the %s: %s",
+				    throttled->resource->name, throttled->why);
+	if (is_starting)
+		return fail_quietly(-EINPROGRESS, "dfw-follow waits for the API server");
+	return 0;
+}
+
 int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
 {
 	const int64_t now_ms = monotonic_ms();
 	int64_t next_ms = now_ms + 1000;
-	int r = 0;
 
 	do
 		http_serve(watch->http, monotonic_ms());
@@ -223,26 +388,14 @@ int kube_watch_serve(struct kube_watch *watch, long *wait_ms)
 	       monotonic_ms() - now_ms < SERVE_MS);
 	for (size_t i = 0; i < watch->nr_streams; i++) {
 		struct kube_stream *stream = &watch->streams[i];
-		int begun;
 
-		if (!stream->whole && stream->call && stream->due_ms)
-			http_cancel(TAKE_PTR(stream->call));
-		if (!stream->call && stream->due_ms <= now_ms && (begun = begin_stream(stream)) < 0)
-			stream_failed(stream, failure_text(begun));
+		advance_stream(stream, now_ms);
 		if (!stream->call)
 			next_ms = sooner_of(next_ms, stream->due_ms);
-		if (stream->why[0])
-			r = -EIO;
-		else if (!r && (!stream->whole || (stream->watches && !stream->call)))
-			r = -EINPROGRESS;
 	}
 	next_ms = sooner_of(next_ms, http_next(watch->http));
 	*wait_ms = (long)MAX(next_ms - now_ms, 0);
-	for (size_t i = 0; i < watch->nr_streams; i++)
-		if (watch->streams[i].why[0])
-			return fail(r, "the API server does not give the %s: %s",
-				    watch->streams[i].resource->name, watch->streams[i].why);
-	return r;
+	return check_streams(watch);
 }
 
 static int open_api_server(struct kube_watch *watch, const struct follow *follow)

@@ -20,14 +20,19 @@ struct kube_stream {
 	struct kube_table listed; /* the objects received so far in a paginated listing */
 	unsigned int version;	  /* index of the API version being requested */
 	unsigned int misses;	  /* consecutive API versions that the server did not have */
-	bool foreign; /* the server has the API group, but in no version that dfw supports */
+	/* The custom resource is missing, so its CustomResourceDefinition is listed and watched. */
+	bool awaits_definition;
+	bool foreign; /* the server has the resource, but in no version that dfw supports */
 	char *cursor; /* the listing's `continue` token, or the watch's last resourceVersion */
-	bool whole;   /* the store is in sync with the server for this resource */
+	bool whole;   /* the store has a complete listing, and each change up to `cursor` */
 	bool watches;
-	unsigned int page; /* page size, in objects */
+	bool abandons_call; /* the watch is to be cancelled, which its own callback must not do */
+	bool is_throttled;  /* the last answer had the status 429 */
+	unsigned int page;  /* page size, in objects */
 	unsigned int failures;
 	int64_t due_ms;
-	char why[256]; /* why the store is out of date; "" during the first list */
+	char refusal[256]; /* the message in the body of a refused watch */
+	char why[256];	   /* why the store is out of date; "" during the first list */
 };
 
 struct kube_watch {
@@ -46,8 +51,8 @@ void kube_watch_close(struct kube_watch *watch);
 int kube_watch_authorize(const struct kube_watch *watch);
 
 /* Processes responses and starts requests. Call it when http_fd() is readable, and after *wait_ms.
- * Returns 0 if the store is in sync, -EINPROGRESS while a listing or watch is starting, or
- * fail(). */
+ * Returns 0 if the store is in sync, or fail(): -EINPROGRESS while a listing or watch is starting,
+ * or while the server asks for patience. */
 int kube_watch_serve(struct kube_watch *watch, long *wait_ms);
 
 #endif

@@ -336,6 +336,20 @@ bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule
 	return applies;
 }
 
+bool proposed_denial_names(struct proposed_state *state, const struct rule *rule,
+			   const struct peer *client, const struct peer *server)
+{
+	const struct policy_vport vport = proposed_peer_vport(server);
+	const struct viewpoint at = {state, client};
+	struct evaluator evaluator = evaluator_at(&at);
+	_cleanup_arena_ struct arena arena = {};
+	struct subject *subject = evaluate_subject(&arena, &evaluator, &server->address);
+
+	if (vport.name)
+		evaluate_add_owner(&arena, subject, &vport);
+	return evaluate_operands(subject, &rule->to, true);
+}
+
 const struct rule *proposed_restriction(struct proposed_state *state, const struct peer *peer)
 {
 	const struct policy_vport vport = proposed_peer_vport(peer);

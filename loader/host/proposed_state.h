@@ -95,6 +95,9 @@ bool proposed_connects(struct proposed_state *state, const struct peer *client,
 /* Whether the rule matches connections to the server's port from some client. */
 bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule,
 			   const struct peer *server, uint16_t port);
+/* Whether the server is among those that a denying rule names after `to`, for this client. */
+bool proposed_denial_names(struct proposed_state *state, const struct rule *rule,
+			   const struct peer *client, const struct peer *server);
 /* Like evaluate_restriction(), for any address of the peer's vport. */
 const struct rule *proposed_restriction(struct proposed_state *state, const struct peer *peer);
 

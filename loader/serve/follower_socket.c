@@ -19,7 +19,7 @@
 #include "common/base/dict.h"
 #include "common/base/file.h"
 #include "loader/serve/follower_socket.h"
-#include "loader/host/proposed_state.h"
+#include "loader/services/endpoint_denials.h"
 #include "loader/change/staged_policy.h"
 #include "policy/language/model.h"
 #include "loader/serve/request.h"
@@ -200,17 +200,9 @@ static int note_stops(const struct dfwd_request *request, struct arena *arena,
 DFWD_SERVES(follower_stops, note_stops);
 
 static int find_blocked(const struct dfwd_request *request, struct arena *arena,
-			const struct block_query *query, struct string_list *result)
+			const struct block_query *query, struct block_answer *result)
 {
-	const struct proposed_state now = {.editor = &request->d->editor,
-					   .change = &(struct proposed_change){}};
-	struct dfw_addr address;
-
-	list_for_each (text, &query->addresses)
-		if (addr_parse(*text, &address) == 0 &&
-		    proposed_find_member(&now, POLICY_BLOCKED, DFW_SPACE_DEFAULT, &address,
-					 &(struct group_prefix){}))
-			*list_push(arena, result) = *text;
+	endpoint_denials_find(&request->d->editor, arena, query, result);
 	return 0;
 }
 DFWD_SERVES(follower_blocks, find_blocked);

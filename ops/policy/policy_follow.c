@@ -6,7 +6,6 @@
 #define MAX_ASKED 8 /* hosts, for the parts that this host lacks */
 
 RECORD_DEFINE(guest_stops, GUEST_STOPS_FIELDS);
-RECORD_DEFINE(block_query, BLOCK_QUERY_FIELDS);
 RECORD_DEFINE(change_counters, CHANGE_COUNTERS_FIELDS);
 RECORD_DEFINE(followed_members, FOLLOWED_MEMBERS_FIELDS);
 RECORD_DEFINE(host_parts, HOST_PARTS_FIELDS);
@@ -137,12 +136,6 @@ int parts_variants_read(const char *instance, struct arena *arena, struct parts_
 		assign_vports(db, arena, &answers, variants);
 	return r;
 }
-
-const struct operation operation_follower_blocks = {
-	.name = "follower-blocks",
-	.signature = signature_of_follower_blocks,
-	.runner = IN_DFWD,
-};
 
 const struct operation operation_follower_changes = {
 	.name = "follower-changes",

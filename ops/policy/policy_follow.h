@@ -20,11 +20,6 @@
 RECORD_DECLARE(change_counters, CHANGE_COUNTERS_FIELDS);
 OPERATION_DECLARE(follower_changes, empty, change_counters);
 
-/* Returns those of the addresses that are blocked in the default address space. */
-#define BLOCK_QUERY_FIELDS(F) F(string_list, addresses, VIEWER, "IP addresses")
-RECORD_DECLARE(block_query, BLOCK_QUERY_FIELDS);
-OPERATION_DECLARE(follower_blocks, block_query, string_list);
-
 /* Tells dfwd what has become of the guests whose vports have lost their devices. */
 #define GUEST_STOPS_FIELDS(F)                                                                \
 	F(string_list, stopped, OPERATOR, "the vports whose guest has stopped on this host") \

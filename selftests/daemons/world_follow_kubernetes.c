@@ -25,8 +25,26 @@ static enum { ABSENT, FRIEND, STRANGER } peers[PEERS];
 static struct string_list events; /* of pods; their number is the resourceVersion */
 static size_t oldest_version;	  /* a watch from before it has expired */
 static enum { HEALTHY, UNREACHABLE, FORBIDDING, GARBLING } health;
-static bool has_unknown_version; /* of ClusterNetworkPolicy */
+static const char *cluster_policy_version; /* that of its definition; NULL: there is none */
+static size_t definition_changes;
 static bool has_admin_denial;
+static const char *throttled; /* the next request with this text gets the status 429 */
+static size_t nr_requests, nr_pod_lists;
+
+static void define_cluster_policy(const char *version)
+{
+	cluster_policy_version = version;
+	definition_changes++;
+}
+
+static const char *definition(void)
+{
+	if (!cluster_policy_version)
+		return "";
+	return text("{'spec': {'versions': [{'name': '%s', 'served': true}]}, 'status': "
+		    "{'conditions': [{'type': 'Established', 'status': 'True'}]}}",
+		    cluster_policy_version);
+}
 
 static const char *peer_object(size_t i)
 {
@@ -72,8 +90,15 @@ static void list_pods(struct http_call *call)
 
 static void serve_list(struct http_call *call)
 {
+	nr_requests++;
+	if (strstr(call->path, "/pods?") && !strstr(call->path, "continue=more"))
+		nr_pod_lists++;
 	if (strstr(call->path, "/pods?"))
 		list_pods(call);
+	else if (strstr(call->path, "%3Dclusternetworkpolicies.policy.networking.k8s.io&"))
+		finish(call, 0, 200,
+		       text("{'metadata': {'resourceVersion': '%zu'}, 'items': [%s]}",
+			    definition_changes, definition()));
 	else if (strstr(call->path, "/namespaces?"))
 		send_page(call, "", "{'metadata': {'name': 'x'}}");
 	else if (strstr(call->path, "/networkpolicies?"))
@@ -85,7 +110,7 @@ static void serve_list(struct http_call *call)
 			  "{'metadata': {'name': 'c'}, 'spec': {'tier': 'Admin', 'priority': 1, "
 			  "'subject': {'namespaces': {}}, 'ingress': [{'action': 'Deny', 'from': "
 			  "[{'namespaces': {}}]}]}}");
-	else if (strstr(call->path, "/v1/") || (has_unknown_version && !strchr(call->path, '?')))
+	else if (strstr(call->path, "/v1/"))
 		send_page(call, "", "");
 	else
 		finish(call, 0, 404, "{}");
@@ -93,6 +118,10 @@ static void serve_list(struct http_call *call)
 
 static void serve_watch(struct http_call *call)
 {
+	if (strstr(call->path, "%3Dclusternetworkpolicies.") && call->version < definition_changes)
+		send_event(
+			call,
+			"{'type': 'MODIFIED', 'object': {'metadata': {'resourceVersion': '1'}}}");
 	if (!strstr(call->path, "/pods?"))
 		return;
 	if (call->version < oldest_version)
@@ -106,8 +135,17 @@ static void serve_watch(struct http_call *call)
 			events.nr));
 }
 
+long http_status(const struct http_call *call UNUSED)
+{
+	return health == UNREACHABLE || health == FORBIDDING ? 0 : 200;
+}
+
 static void serve_call(struct http_call *call)
 {
+	if (throttled && strstr(call->path, throttled) && strstr(call->path, "/pods?")) {
+		throttled = NULL;
+		return finish(call, 0, 429, "{'message': 'too many requests'}");
+	}
 	if (health == UNREACHABLE)
 		finish(call, -ECONNREFUSED, 0, "");
 	else if (health == FORBIDDING || !streq(authorization, "Bearer secret"))
@@ -412,6 +450,7 @@ static void test_cache(void)
 	TEST("nor does a pod with a denial of the tier Admin")
 	{
 		has_admin_denial = true;
+		define_cluster_policy("v1beta1");
 		replace_veth(&veth, kernel_add_device_of("cni1", "bridge", 0));
 		CHECK(!server_adopts());
 	}
@@ -429,6 +468,46 @@ static void test_guard(void)
 		host->taps[2] = kernel_add_device("tap2");
 		poll(NULL, 0, 2000); /* until dfwd has seen the device */
 		CHECK(!kernel_lets_speak(host->taps[2]));
+	}
+}
+
+static void test_busy_server(void)
+{
+	retry_after_s = 15;
+	TEST("a refused page is asked for again after Retry-After, and the list goes on")
+	{
+		throttled = "continue=more";
+		CHECK(restart_with("networks", "all") == 0 && !follows());
+		CHECK(cni_hears("", "too busy to give the pods"));
+		nr_pod_lists = 0;
+		CHECK(follows() && nr_pod_lists == 0);
+	}
+	TEST("a refused or broken watch is resumed without a list, and misses no change")
+	{
+		throttled = "watch=";
+		change_peer(0, STRANGER);
+		CHECK(!follows() && follows() && !reaches(FIRST_PEER, 1, PORT));
+		health = UNREACHABLE;
+		change_peer(0, FRIEND);
+		CHECK(!follows());
+		health = HEALTHY;
+		CHECK(follows() && reaches(FIRST_PEER, 1, PORT) && nr_pod_lists == 0);
+	}
+}
+
+static void test_definitions(void)
+{
+	TEST("resources that are not installed are not asked for again")
+	{
+		nr_requests = 0;
+		CHECK(follows() && follows() && nr_requests == 0);
+	}
+	TEST("policies of an unknown version are an error while their definition exists")
+	{
+		define_cluster_policy("v9");
+		CHECK(follows() && follows() && has_error("no ClusterNetworkPolicy of a version"));
+		define_cluster_policy(NULL);
+		CHECK(follows() && follow_warnings(&follow, &arena).nr == 0);
 	}
 }
 
@@ -467,13 +546,8 @@ int main(void)
 		for (int step = 0; step < (check_quickly() ? 14 : 60) && check_state.ok; step++)
 			play_step();
 	}
-	TEST("an unknown version of the API gives a warning")
-	{
-		has_unknown_version = true;
-		CHECK(follows() && follow_warnings(&follow, &arena).nr == 1);
-		has_unknown_version = false;
-		CHECK(follows() && follow_warnings(&follow, &arena).nr == 0);
-	}
+	test_busy_server();
+	test_definitions();
 	test_chain();
 	test_neighbours();
 	TEST("a folder without a configuration is an error while pods run")

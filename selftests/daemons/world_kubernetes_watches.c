@@ -70,6 +70,11 @@ static void serve_list(struct http_call *call, const struct history *history)
 		    items));
 }
 
+long http_status(const struct http_call *call UNUSED)
+{
+	return 200;
+}
+
 static void serve_call(struct http_call *call)
 {
 	const struct history none = {}, *history = &none;
@@ -282,8 +287,10 @@ static void start_pod(int number, int tap, const char *labels)
 	CHECK(connect(fd, (struct sockaddr *)&to, sizeof(to)) == 0 &&
 	      send(fd, request, strlen(request), 0) > 0);
 	poll(NULL, 0, 1000);
-	catch_up();
-	CHECK(recv(fd, answer, sizeof(answer) - 1, MSG_DONTWAIT) > 0);
+	for (int round = 0; round < 2 && !*answer; round++) {
+		catch_up();
+		recv(fd, answer, sizeof(answer) - 1, MSG_DONTWAIT);
+	}
 	CHECK_TEXT(answer, "{}");
 }
 
@@ -706,6 +713,69 @@ static void test_operators_denials(void)
 	}
 }
 
+static bool is_followed_with(const char *policy)
+{
+	const bool is_active = enforces(policy);
+
+	let_pass(2000);
+	catch_up();
+	return is_active;
+}
+
+static const char *all_warnings(void)
+{
+	const struct object_warning_list warnings = follow_warnings(&follow, &arena);
+	const char *all = "";
+
+	list_for_each (warning, &warnings)
+		all = text("%s %s", all, warning->text);
+	return all;
+}
+
+static bool calls_service(int client)
+{
+	return dials(other, client, SERVICE) || dials(other, client, 97) ||
+	       dials(other, client, 98);
+}
+
+#define JAIL(rest) "r: drop out to 10.77.0.34 " rest " applied-to tag \"pod:jail\"\n"
+#define FOLLOWED   "include \"/dfw-follow/kubernetes\"\n"
+
+static void test_denied_endpoints(void)
+{
+	put(SLICES, "db-2", "'labels': {'kubernetes.io/service-name': 'db'},",
+	    "'ports': [{'port': 8000}], 'endpoints': [{'addresses': ['10.77.0.34']}]");
+	kernel_remove_device(host->taps[3]);
+	host->taps[3] = 0;
+	put_public_service();
+	TEST("an operator's rule against an endpoint closes its Service, from a pod's first packet")
+	{
+		CHECK(is_followed_with("tier t { " JAIL("service tcp 8000") "}\n"));
+		start_pod(3, 3, "'jail': 'yes'");
+		CHECK(!calls_service(3) && dials(other, 3, ANCHOR) && calls_service(2));
+	}
+	TEST("the endpoint's port counts, not the Service's")
+	{
+		CHECK(is_followed_with("tier t { " JAIL("service tcp 7000") "}\n") &&
+		      calls_service(3));
+	}
+	TEST("so does a rule after the follower's tiers, unless an earlier one allows the Service")
+	{
+		CHECK(is_followed_with(FOLLOWED "tier t { " JAIL("") "}\n") && !calls_service(3));
+		CHECK(is_followed_with(FOLLOWED
+				       "tier t { a: allow out to 10.77.0.96\n" JAIL("") "}\n"));
+		CHECK(dials(other, 3, SERVICE) && !dials(other, 3, 97));
+	}
+	TEST("a later rule that allows the Service is an error")
+	{
+		CHECK(!strstr(all_warnings(), "t/r"));
+		CHECK(is_followed_with("tier t { " JAIL("") "a: allow out to 10.77.0.96 }\n"));
+		CHECK(strstr(all_warnings(), "t/r denies an endpoint to vport x:p3, but t/a"));
+	}
+	put(SLICES, "db-2", "", NULL);
+	CHECK(is_followed_with("tier t { }\n"));
+}
+
 int main(int argc, char **argv)
 {
 	long steps = check_quickly() ? 40 : 200;
@@ -733,6 +803,7 @@ int main(int argc, char **argv)
 	test_starting_pod();
 	test_padded_labels();
 	test_operators_denials();
+	test_denied_endpoints();
 	TEST("an operator's rule ends the connections to a Service that it matches")
 	{
 		begin_story();

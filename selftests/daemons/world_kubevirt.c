@@ -38,6 +38,11 @@ static void put_in(const char *namespace, const char *resource, const char *name
 	*list_push(&arena, &changes) = (struct change){text("/%s?", resource), object};
 }
 
+long http_status(const struct http_call *call UNUSED)
+{
+	return 200;
+}
+
 static void serve_call(struct http_call *call)
 {
 	const char *items = "{}";

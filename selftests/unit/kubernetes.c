@@ -368,6 +368,40 @@ static void test_cluster_policies(void)
 		CHECK(!passes(FAR, WEB, 2) && passes(FAR, WEB, 3) && !passes(FAR, WEB, 5));
 		CHECK(passes(OUTSIDE, WEB, 5) && passes(FAR, GUEST, 5));
 	}
+	TEST("AdminNetworkPolicy joins that order, also with the name of another kind's policy")
+	{
+		add("{'kind': 'AdminNetworkPolicy', 'metadata': {'name': 'c7'}, 'spec': "
+		    "{'priority': 5,"
+		    "'subject': " EVERYBODY ", 'ingress': [{'action': 'Allow', 'from': [" EVERYBODY
+		    "], 'ports': [{'portRange': {'start': 4, 'end': 5}}]}, {'action': 'Deny', "
+		    "'from':"
+		    "[" EVERYBODY "], 'ports': [{'portNumber': {'protocol': 'TCP', 'port': 1}},"
+		    "{'namedPort': 'web'}]}]}}");
+		CHECK(passes(GUEST, DB, 1) && !passes(GUEST, DB, 4) && passes(GUEST, DB, 5));
+		CHECK(!passes(GUEST, DB, 6) && !passes(FAR, GUEST, 1) && !passes(FAR, GUEST, 80));
+		CHECK(passes(FAR, GUEST, 81) && passes_as(IPPROTO_UDP, FAR, GUEST, 1) &&
+		      !warns(""));
+	}
+	TEST("BaselineAdminNetworkPolicy decides what no other policy does, until it is deleted")
+	{
+		const char *head =
+			"'kind': 'BaselineAdminNetworkPolicy', 'metadata': {'name': 'default'}";
+
+		add("{%s, 'spec': {'subject': " EVERYBODY ", 'ingress': [{'action': 'Deny', 'from':"
+		    "[" EVERYBODY "]}]}}",
+		    head);
+		CHECK(!passes(FAR, GUEST, 81) && passes(FAR, GUEST, 5) && passes(GUEST, DB, 2));
+		add("{%s, 'gone': true}", head);
+		CHECK(passes(FAR, GUEST, 81));
+	}
+	TEST("a peer of an early AdminNetworkPolicy, such as sameLabels, allows nothing")
+	{
+		add("{'kind': 'AdminNetworkPolicy', 'metadata': {'name': 'old'}, 'spec': "
+		    "{'priority': 0,"
+		    "'subject': " EVERYBODY ", 'ingress': [{'action': 'Allow', 'from': "
+		    "[{'namespaces': {'sameLabels': ['team']}}]}]}}");
+		CHECK(!passes(GUEST, DB, 6) && warns("AdminNetworkPolicy anp/old"));
+	}
 	TEST("networks match pods too, and nodes are selected by their labels")
 	{
 		begin_cluster();

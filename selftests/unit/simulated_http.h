@@ -15,6 +15,7 @@
 
 static struct arena arena;
 static const char *authorization;
+static long retry_after_s; /* the header of each answer with the status 429 */
 
 /* Each process of the world has its own calls. */
 static _Thread_local struct http_call {
@@ -36,6 +37,7 @@ static void finish(struct http_call *call, int error, long status, const char *b
 {
 	const struct http_result result = {.error = error,
 					   .status = status,
+					   .retry_after_s = status == 429 ? retry_after_s : 0,
 					   .body = with_quotes(text("%s", body)),
 					   .nr = strlen(body),
 					   .text = "no \1route"};

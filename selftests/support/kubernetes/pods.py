@@ -286,7 +286,7 @@ def the_follower_has_its_account_and_no_other_privilege():
         "kubectl", "auth", "can-i", "--list", "--as", account + name).splitlines()}
         for name in ["dfw", "default"])
     more = ours - anybodys
-    assert len(more) == 9 and all(line.endswith("[list watch]") for line in more), more
+    assert len(more) == 12 and all(line.endswith("[list watch]") for line in more), more
 
 
 def random_rounds(rounds):
