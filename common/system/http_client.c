@@ -51,6 +51,7 @@ struct http_call {
 	size_t nr, capacity;
 	bool gets, puts; /* the method, unless it is POST */
 	bool too_long;
+	bool has_close_notify;
 	int fd; /* the connection of a WebSocket */
 	struct websocket websocket;
 	char error[CURL_ERROR_SIZE];
@@ -202,6 +203,21 @@ static size_t on_bytes(char *bytes, size_t size, size_t nr, void *data)
 	return CURL_WRITEFUNC_ERROR;
 }
 
+/* libcurl takes any end of a TLS connection for a proper one, and shows alerts only in its trace. */
+static int on_trace(CURL *easy, curl_infotype type, char *bytes, size_t nr, void *data)
+{
+	static const char close_notify[] = {1, 0};
+	struct http_call *call = data;
+
+	(void)easy;
+	if (type == CURLINFO_HEADER_IN)
+		call->has_close_notify = false;
+	if (type == CURLINFO_SSL_DATA_IN && nr == sizeof(close_notify) &&
+	    memcmp(bytes, close_notify, nr) == 0)
+		call->has_close_notify = true;
+	return 0;
+}
+
 static int error_of(const struct http_call *call, CURLcode code)
 {
 	switch (code) {
@@ -283,7 +299,7 @@ static void call_end(struct http_call *call, CURLcode code)
 	curl.easy_getinfo(call->easy, CURLINFO_RESPONSE_CODE, &result.status);
 	curl.easy_getinfo(call->easy, CURLINFO_RETRY_AFTER, &retry_after_s);
 	result.retry_after_s = (long)retry_after_s;
-	result.ends_by_closing = ends_by_closing(call->easy);
+	result.may_be_cut = !call->has_close_notify && ends_by_closing(call->easy);
 	result.untrusted = code == CURLE_PEER_FAILED_VERIFICATION;
 	if (call->too_long)
 		result.text = "the answer is too long";
@@ -382,6 +398,7 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		{CURLOPT_FORBID_REUSE, call->http->config.no_reuse},
 		{CURLOPT_FOLLOWLOCATION, call->http->config.redirects},
 		{CURLOPT_MAXREDIRS, 5},
+		{CURLOPT_VERBOSE, call->http->config.checks_end},
 		{CURLOPT_HTTP09_ALLOWED, 0},
 		{CURLOPT_SSLVERSION, CURL_SSLVERSION_TLSv1_2},
 		{CURLOPT_POSTFIELDSIZE, (long)strlen(call->request)},
@@ -400,6 +417,7 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		{CURLOPT_POSTFIELDS, call->request},
 		{CURLOPT_ERRORBUFFER, call->error},
 		{CURLOPT_WRITEDATA, call},
+		{CURLOPT_DEBUGDATA, call},
 		{CURLOPT_PRIVATE, call},
 	};
 	CURLcode code = set_tls(call->http, call->easy);
@@ -410,6 +428,8 @@ static CURLcode set_options(struct http_call *call, long timeout_ms)
 		code = curl.easy_setopt(call->easy, pointers[i].option, pointers[i].value);
 	if (code == CURLE_OK)
 		code = curl.easy_setopt(call->easy, CURLOPT_WRITEFUNCTION, on_bytes);
+	if (code == CURLE_OK)
+		code = curl.easy_setopt(call->easy, CURLOPT_DEBUGFUNCTION, on_trace);
 	if (code == CURLE_OK && call->gets)
 		code = curl.easy_setopt(call->easy, CURLOPT_HTTPGET, 1L);
 	if (code == CURLE_OK && call->puts)

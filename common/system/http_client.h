@@ -32,6 +32,7 @@ struct http_config {
 	 * breaks. */
 	bool no_reuse;
 	bool redirects;	  /* follow a few redirects, from an https endpoint only to https */
+	bool checks_end;  /* see http_result.may_be_cut */
 	bool posts_forms; /* bodies are URL-encoded forms instead of JSON */
 	const char *stream_accept; /* a stream's "Accept: ..." header, not copied; NULL: none */
 	/* connect timeout, including TLS; 0: a default that suits failover */
@@ -51,8 +52,9 @@ struct http_result {
 	bool untrusted; /* the server's certificate could not be verified */
 	long status;
 	long retry_after_s; /* from the header Retry-After; 0: there is none */
-	/* The answer has neither a length nor chunks, so it cannot be told from one that was cut. */
-	bool ends_by_closing;
+	/* The answer has no length, no chunks, and no close_notify of TLS (RFC 2818, 2.2.1), so it
+	 * may have been cut off. It is valid only with `checks_end`. */
+	bool may_be_cut;
 	const char *body;
 	size_t nr;
 	const char *text; /* error message */

@@ -32,11 +32,33 @@ struct feed_job {
 	struct feed feed;
 };
 
+struct download {
+	struct prefix_list list;
+	bool may_be_cut;
+};
+
+static void download_free(struct download *download)
+{
+	prefix_list_free(&download->list);
+}
+
 /* ---- Downloading ----------------------------------------------------------------------------- */
 
-/* Runs in the child, whose exit closes the connection. */
-static int download_list(const struct feed *feed, struct arena *arena, struct prefix_list *list)
+/* Leaves out a last line without its end, of which a part may pass for another address. */
+static size_t whole_lines(char *text, size_t bytes)
 {
+	char *last = memrchr(text, '\n', bytes);
+
+	if (!last || strchr("[{", text[strspn(text, " \t\r\n")]))
+		return bytes;
+	last[1] = '\0';
+	return (size_t)(last + 1 - text);
+}
+
+/* Runs in the child, whose exit closes the connection. */
+static int download_list(const struct feed *feed, struct arena *arena, struct download *download)
+{
+	struct prefix_list *list = &download->list;
 	const char *host = string_or(strstr(feed->url, "//"), feed->url);
 	const char *path = strchrnul(host + strspn(host, "/"), '/'), *fault;
 	const char *origin = arena_copy(arena, feed->url, (size_t)(path - feed->url));
@@ -45,6 +67,7 @@ static int download_list(const struct feed *feed, struct arena *arena, struct pr
 					   .system_cas = true,
 					   .use_proxy = true,
 					   .redirects = true,
+					   .checks_end = true,
 					   .connect_ms = DOWNLOAD_S * 1000,
 					   .longest = DOWNLOAD_BYTES};
 	struct list_file file = {"download", list, GROUP_MEMBERS_MAX, .where = feed->where,
@@ -56,6 +79,8 @@ static int download_list(const struct feed *feed, struct arena *arena, struct pr
 	if (http_open(&config, &http) < 0)
 		return -EINVAL;
 	got = http_fetch(http, path, NULL, DOWNLOAD_S * 1000, arena);
+	if (got.error == -EMSGSIZE)
+		return fail(-EINVAL, "the download is larger than %u MiB", DOWNLOAD_BYTES >> 20);
 	if (got.error)
 		return fail(-EINVAL, "the download failed: %s", got.text);
 	if (got.status != 200)
@@ -63,6 +88,9 @@ static int download_list(const struct feed *feed, struct arena *arena, struct pr
 	list_for_each (text, &feed->except)
 		if (prefix_list_push_text(&holes, *text, &fault) < 0)
 			return fail(-EINVAL, "--except: '%s' is invalid", *text);
+	download->may_be_cut = got.may_be_cut;
+	if (got.may_be_cut)
+		got.nr = whole_lines((char *)got.body, got.nr);
 	if (list_file_read(&file, (char *)got.body, got.nr) < 0)
 		return -EINVAL;
 	if (prefix_list_subtract(list, &holes, GROUP_MEMBERS_MAX) < 0)
@@ -73,18 +101,23 @@ static int download_list(const struct feed *feed, struct arena *arena, struct pr
 /* Runs in the child: sends the list as JSON, or an error and its text. */
 static int serve_download(struct feed_job *job, int fd)
 {
-	struct prefix_list list = {};
+	struct download download = {};
 	const char *text;
 	int r;
 
 	dup2(fd, STDIN_FILENO);
 	closefrom(STDERR_FILENO + 1); /* above all, the sockets to the daemons */
-	r = download_list(&job->feed, job->arena, &list);
-	text = r < 0 ? failure_text(r) : json_dumps(prefix_list_json(&list), JSON_ENCODE_ANY);
+	r = download_list(&job->feed, job->arena, &download);
+	if (r < 0)
+		text = failure_text(r);
+	else
+		text = json_dumps(json_pack("{s:o, s:b}", "list", prefix_list_json(&download.list),
+					    "may_be_cut", download.may_be_cut),
+				  0);
 	return privsep_send(STDIN_FILENO, r, text, strlen(must_have((char *)text)));
 }
 
-static int fetch_list(struct feed_job *job, struct prefix_list *list)
+static int fetch_list(struct feed_job *job, struct download *download)
 {
 	const struct timeval patience = {.tv_sec = 2 * DOWNLOAD_S};
 	_cleanup_json_ json_t *json = NULL;
@@ -104,8 +137,9 @@ static int fetch_list(struct feed_job *job, struct prefix_list *list)
 	waitpid(child, NULL, 0);
 	if (r < 0 || error)
 		return fail(-EIO, "%.400s", string_or(text, "the download has crashed or hangs"));
-	json = json_loadb(text, bytes, JSON_DECODE_ANY, NULL);
-	return prefix_list_read(list, json, GROUP_MEMBERS_MAX);
+	json = json_loadb(text, bytes, 0, NULL);
+	download->may_be_cut = !json_is_false(json_object_get(json, "may_be_cut"));
+	return prefix_list_read(&download->list, json_object_get(json, "list"), GROUP_MEMBERS_MAX);
 }
 
 /* ---- Applying -------------------------------------------------------------------------------- */
@@ -122,16 +156,21 @@ static int check_size(const char *unit, uint64_t before, uint64_t now, uint64_t 
 		    (uintmax_t)before, (uintmax_t)now, unit);
 }
 
-/* Replaces the feed's members. A host that is away is no failure, since the cluster log has the
- * change for it. Nor is a group that is gone, if the list is empty. */
-static int replace_list(struct feed_job *job, const struct prefix_list *list)
+static struct members_change change_of(const struct feed_job *job, const struct prefix_list *list)
 {
-	const struct dfw_context context = {.instance = job->call->instance};
-	const struct members_change change = {
+	return (struct members_change){
 		.name = arena_printf(job->arena, "%s@%s", job->feed.group, job->name),
 		.members = encode_prefixes(job->arena, list),
 		.force = {forced_checks(job->call)}};
-	const struct group_add_arguments request = {.common.change = change, .replace = true};
+}
+
+/* Replaces the feed's members, or only adds to them. A host that is away is no failure, since the
+ * cluster log has the change for it. Nor is a group that is gone, if the list is empty. */
+static int send_list(struct feed_job *job, const struct prefix_list *list, bool replaces)
+{
+	const struct dfw_context context = {.instance = job->call->instance};
+	const struct group_add_arguments request = {.common.change = change_of(job, list),
+						    .replace = replaces};
 	_cleanup_json_ json_t *reply = NULL, *unused = NULL;
 	struct members_result result;
 	const json_t *missing;
@@ -153,21 +192,56 @@ static int replace_list(struct feed_job *job, const struct prefix_list *list)
 	return 0;
 }
 
+/* Returns the number of the feed's members that the list lacks, or -EIO by fail(). */
+static int64_t count_dropped(struct feed_job *job, const struct prefix_list *list)
+{
+	const struct dfw_context context = {.instance = job->call->instance};
+	const struct group_add_arguments request = {
+		.common = {change_of(job, list), .dry_run = true}, .replace = true};
+	_cleanup_json_ json_t *reply = NULL;
+	struct members_result result;
+
+	operation_call_typed(&context, OPERATION(group_add), job->arena, &request, &result, &reply);
+	if (!json_object_get(reply, "result"))
+		return fail(-EIO, "%s", json_text_or(reply, "error", "failed"));
+	return result.removed.value;
+}
+
+/* An answer that may be cut off removes nothing, unless the operator vouches for it. */
+static int apply_download(struct feed_job *job, const struct download *download)
+{
+	int64_t nr_dropped = 0;
+	int r;
+
+	if (download->may_be_cut && !given(job->call, "--any-size"))
+		nr_dropped = count_dropped(job, &download->list);
+	if (nr_dropped < 0)
+		return -EIO;
+	r = send_list(job, &download->list, nr_dropped == 0);
+	if (r < 0 || nr_dropped == 0)
+		return r;
+	return fail(-ENODATA,
+		    "the answer may be cut off, since it has no length and no close_notify of TLS: "
+		    "%jd entries that it lacks stay; --any-size removes them",
+		    (intmax_t)nr_dropped);
+}
+
 /* Downloads, checks and applies the list. On success job->feed describes it. */
 static int refresh_feed(struct feed_job *job)
 {
-	_cleanup_prefixes_ struct prefix_list list = {};
+	_cleanup_(download_free) struct download download = {};
+	const struct prefix_list *list = &download.list;
 	struct feed *old = &job->feed, new = *old;
-	int r = fetch_list(job, &list);
+	int r = fetch_list(job, &download);
 
 	if (r < 0)
 		return r;
-	if (!list.nr)
+	if (!list->nr)
 		return fail(-ENODATA, "the list is empty, or --where and --except leave nothing");
-	new.entries = (uint32_t)list.nr;
+	new.entries = (uint32_t)list->nr;
 	new.updated = new.tried;
 	new.ipv4 = new.ipv6 = 0;
-	list_for_each (prefix, &list)
+	list_for_each (prefix, list)
 		if (addr_is_v4(&prefix->address))
 			new.ipv4 += 1ULL << (DFW_ADDR_BITS - prefix->bits);
 		else if (prefix->bits <= 48)
@@ -177,7 +251,7 @@ static int refresh_feed(struct feed_job *job)
 	     check_size("IPv4 addresses", old->ipv4, new.ipv4, 65536) < 0 ||
 	     check_size("IPv6 /48 networks", old->ipv6, new.ipv6, 65536) < 0))
 		return -ERANGE;
-	r = replace_list(job, &list);
+	r = apply_download(job, &download);
 	if (r == 0 || r == -EINPROGRESS)
 		*old = new;
 	return r;
@@ -223,7 +297,7 @@ static int add_feed(struct feed_job *job)
 
 static int delete_feed(struct feed_job *job)
 {
-	const int r = replace_list(job, &(struct prefix_list){});
+	const int r = send_list(job, &(struct prefix_list){}, true);
 
 	if (r == 0 && unlink(job->path) < 0)
 		return fail_errno(-errno, "%s", job->path);

@@ -21,6 +21,10 @@ class Handler(http.server.SimpleHTTPRequestHandler):
             self.wfile.write(f"HTTP/1.0 302 Found\r\nLocation: {text[9:]}\r\n\r\n".encode())
         elif text == "cut":
             self.wfile.write(b"HTTP/1.0 200 OK\r\nContent-Length: 99\r\n\r\n192.0.2.1\n")
+        elif text.startswith(("# dies", "# closes")):
+            self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n" + file.read_bytes())
+            if text.startswith("# closes"):
+                self.connection.unwrap()
         elif text == "endless":
             self.wfile.write(b"HTTP/1.0 200 OK\r\n\r\n")
             while True:

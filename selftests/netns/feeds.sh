@@ -39,7 +39,7 @@ keeps() { printf '%s\n' "${@:2}" >drop && refuses 1 "$1" ctl_on a feed update; }
 bad_downloads() {
     keeps "status 404" "redirect /none" && keeps "download failed" "redirect file://$PWD/good" &&
         keeps "download failed" "redirect /drop" && keeps "download failed" cut &&
-        keeps "download failed" endless && keeps empty "# nothing" &&
+        keeps "larger than 64 MiB" endless && keeps empty "# nothing" &&
         keeps "download:2: '<html>'" 192.0.2.1 "<html>" &&
         keeps "20 to 1 entries" 192.0.2.1 && keeps "20 to 99 entries" 192.0.2.{1..99} &&
         keeps "IPv4 addresses" 192.0.2.{1..19} 128.0.0.0/1 &&
@@ -98,6 +98,17 @@ over_tls() {
         stopped && does feed del tls
 }
 it "https needs a trusted certificate of that name, also after a redirect" over_tls
+without_length() {
+    printf '%s\n' "# dies" 192.0.2.{1..9} "$WIRE_IP" >unsized
+    trusting feed add tls https://localhost:8443/unsized --block >/dev/null && stopped &&
+        { printf '%s\n' "# dies" 192.0.2.{2..10} && printf 192.0.2.11; } >unsized &&
+        refuses 1 "may be cut off.* 2 entries" trusting feed update tls && stopped &&
+        shows a "192.0.2.10 +feed tls" group show dfw-blocked &&
+        ! shows a "192.0.2.11 +feed tls" group show dfw-blocked >/dev/null &&
+        sed -i s/dies/closes/ unsized && trusting feed update tls >/dev/null && passes &&
+        does feed del tls
+}
+it "an answer without a length removes entries only if TLS has closed properly" without_length
 
 of_group() {
     echo '[{"net":"10.0.0.0/8","region":"eu"}, {"net":"192.0.2.0/24","region":"us"}]' >cloud
