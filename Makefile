@@ -97,7 +97,7 @@ GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-para
 # A program gets only the libraries, and the members of archives, that it uses.
 LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lmicrohttpd -lfixbuf \
 	-lglib-2.0 -lsqlite3 -lpcap -lncursesw -ltinfo -lresolv -lexpat -lgnutls -lcjose -lm \
-	-lcap-ng -lseccomp -lpthread
+	-lcap-ng -lseccomp -lcsv -lpthread
 GLIB = $(patsubst -I%,-isystem %,$(shell pkg-config --cflags glib-2.0))
 
 sources = $(wildcard $(foreach folder,$(1),$(folder)/*.c $(folder)/*/*.c $(folder)/*/*/*.c))

@@ -442,7 +442,7 @@ int assets_read(struct arena *arena, const char *file, const char *text, size_t 
 {
 	struct asset_reader reader = {arena, file, .columns = columns};
 	struct table_rows rows;
-	int r = table_file_read(arena, file, text, bytes, &rows);
+	int r = table_file_read(arena, file, text, bytes, string_or(columns->name, "name"), &rows);
 
 	*assets = (struct assets){};
 	if (r == 0)

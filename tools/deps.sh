@@ -29,7 +29,7 @@ add build bison bpftool clang-19 flex gcc libc6-dev linux-libc-dev make pkg-conf
 add build libbpf-dev libcap-ng-dev libcjose-dev libcurl4-openssl-dev libelf-dev libexpat1-dev
 add build libfixbuf-dev libgnutls28-dev libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev
 add build libncurses-dev libpcap-dev libseccomp-dev libsodium-dev libsqlite3-dev libssl-dev
-add build libxdp-dev zlib1g-dev
+add build libcsv-dev libxdp-dev zlib1g-dev
 add build ca-certificates curl esbuild jq # the console
 
 add deb debhelper

@@ -213,6 +213,13 @@ bool list_column_has_addresses(const char *name)
 	       kind != LIST_COLUMN_LAST;
 }
 
+bool list_column_is_understood(const char *name)
+{
+	const struct name_words words = words_of(name);
+
+	return !words.other && !words.unrelated;
+}
+
 /* ---- Fields ---------------------------------------------------------------------------------- */
 
 static bool parse_field(char *text, struct list_field *field)

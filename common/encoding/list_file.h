@@ -12,7 +12,7 @@
 #include "common/base/prefix_list.h"
 
 #define LIST_FILE_MAX_BYTES (256U << 20)
-#define LIST_LINE_MAX_BYTES 65536U /* of text and CSV */
+#define LIST_LINE_MAX_BYTES 65536U /* of text */
 
 struct list_file {
 	const char *name; /* for messages */
@@ -30,13 +30,13 @@ struct list_file {
 	} conditions[8];
 	unsigned int nr_conditions;
 	bool past_header;
-	bool has_range_columns;	 /* the header names a first and a last address */
-	bool needs_column_names; /* by the header, the first columns are not the whole entry */
+	bool has_range_columns; /* the header names a first and a last address */
+	char fault[80];
 };
 
 /* Reads a whole file of any format. */
 int list_file_read(struct list_file *file, char *text, size_t bytes);
-/* Reads the next line of text or CSV, without its line feed. */
+/* Reads the next line of text, without its line feed. */
 int list_file_read_line(struct list_file *file, char *line, size_t bytes);
 
 #endif

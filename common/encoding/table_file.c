@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/encoding/table_file.h"
 #include "common/base/log.h"
-#include "common/base/util.h"
-
-#define BYTE_ORDER_MARK "\xef\xbb\xbf"
+#include "common/base/text_file.h"
+#include "common/encoding/api_pages.h"
+#include "common/encoding/csv_file.h"
+#include "common/encoding/table_file.h"
 
 struct table_reader {
 	struct arena *arena;
@@ -15,9 +15,8 @@ struct table_reader {
 	const char *at, *end;
 	unsigned int line;
 	struct table_rows *rows;
-	char separator;	      /* of CSV */
-	json_int_t nr_in_all; /* the "count" of the pages; 0: unknown */
-	bool has_next_page;   /* the last page names another */
+	struct api_pages pages;
+	struct csv_table csv;
 };
 
 static int refuse_table(const struct table_reader *reader, unsigned int line, const char *fault)
@@ -51,141 +50,75 @@ static int add_table_row(struct table_reader *reader, json_t *cells, unsigned in
 	if (!json_is_object(cells))
 		return refuse_table(reader, line, "each row must be an object");
 	if (reader->rows->nr == TABLE_ROWS_MAX)
-		return refuse_table(reader, line, "there are too many rows");
+		return fail(-EINVAL, "%s:%u: a table may have %d rows: split it", reader->file,
+			    line, TABLE_ROWS_MAX);
 	*list_push(reader->arena, reader->rows) = (struct table_row){cells, line};
 	return 0;
 }
 
 /* ---- CSV ------------------------------------------------------------------------------------- */
 
-/* Takes the first separator of the header that is not in quotes. */
-static char find_separator(const char *header)
+/* Without the key column, the first row of several cells is the header, or else the first row. */
+static unsigned int rank_table_header(const struct csv_row *row, const void *key_column)
 {
-	bool is_quoted = false;
+	size_t nr_names = 0;
 
-	for (; *header && (is_quoted || *header != '\n'); header++) {
-		if (*header == '"')
-			is_quoted = !is_quoted;
-		else if (!is_quoted && strchr(",;\t", *header))
-			return *header;
+	list_for_each (name, &row->cells) {
+		if (key_column && csv_same_name(*name, key_column))
+			return 3;
+		if (**name)
+			nr_names++;
 	}
-	return ',';
+	if (row->is_comment)
+		return 0;
+	return (unsigned int)MIN(nr_names, 2);
 }
 
-/* Reads a cell after its opening quote. */
-static int read_quoted_cell(struct table_reader *reader, const char **cell)
+static int add_csv_row(const struct csv_row *row, void *data)
 {
-	const char *close = strchr(reader->at, '"');
-	char *to;
+	struct table_reader *reader = data;
+	const struct string_list *names = &reader->csv.head.cells;
+	json_t *cells = arena_take_json(reader->arena, must_have(json_object()));
 
-	while (close && close[1] == '"')
-		close = strchr(close + 2, '"');
-	if (!close)
-		return refuse_table(reader, reader->line, "a quote is not closed");
-	*cell = to = arena_alloc(reader->arena, (size_t)(close - reader->at) + 1);
-	while (reader->at < close) {
-		*to++ = *reader->at;
-		advance_by(reader, *reader->at == '"' ? 2 : 1);
-	}
-	advance_by(reader, 1);
-	skip_any_of(reader, " \r");
-	if (*reader->at && *reader->at != '\n' && *reader->at != reader->separator)
-		return refuse_table(reader, reader->line,
-				    "text follows the closing quote of a cell");
-	return 0;
-}
+	if (row->is_comment && names->nr == 1)
+		return 0;
+	for (size_t i = 0; i < names->nr; i++) {
+		const char *name = names->items[i], *cell = row->cells.items[i];
 
-static int read_csv_cell(struct table_reader *reader, const char **cell)
-{
-	size_t length;
-
-	skip_any_of(reader, " ");
-	if (skips_character(reader, '"'))
-		return read_quoted_cell(reader, cell);
-	length = strcspn(reader->at, (const char[]){reader->separator, '\n', '\0'});
-	*cell = reader->at;
-	advance_by(reader, length);
-	while (length && strchr(" \r", (*cell)[length - 1]))
-		length--;
-	*cell = arena_copy(reader->arena, *cell, length);
-	return 0;
-}
-
-static int read_csv_record(struct table_reader *reader, struct string_list *cells)
-{
-	cells->nr = 0;
-	do {
-		int r;
-
-		if (cells->nr == TABLE_COLUMNS_MAX)
-			return refuse_table(reader, reader->line, "there are too many columns");
-		r = read_csv_cell(reader, list_push(reader->arena, cells));
-		if (r < 0)
-			return r;
-	} while (skips_character(reader, reader->separator));
-	return 0;
-}
-
-/* A spreadsheet writes an empty row as separators alone. */
-static bool are_all_empty(const struct string_list *cells)
-{
-	list_for_each (cell, cells)
-		if (**cell)
-			return false;
-	return true;
-}
-
-static int add_csv_row(struct table_reader *reader, const struct string_list *header,
-		       const struct string_list *cells, unsigned int line)
-{
-	json_t *row = arena_take_json(reader->arena, must_have(json_object()));
-
-	if (cells->nr != header->nr)
-		return fail(-EINVAL, "%s:%u: the row has %zu cells, but the header has %zu",
-			    reader->file, line, cells->nr, header->nr);
-	for (size_t i = 0; i < cells->nr; i++) {
-		if (!header->items[i][0] && cells->items[i][0])
+		if (!*name && *cell)
 			return fail(-EINVAL, "%s:%u: column %zu has a value, but no name",
-				    reader->file, line, i + 1);
-		if (header->items[i][0] &&
-		    json_object_set_new(row, header->items[i], json_string(cells->items[i])) < 0)
-			return refuse_table(reader, line, "the text is not UTF-8");
+				    reader->file, row->line, i + 1);
+		if (*name && json_object_set_new(cells, name, json_string(cell)) < 0)
+			out_of_memory();
 	}
-	return add_table_row(reader, row, line);
+	return add_table_row(reader, cells, row->line);
 }
 
-static int read_csv_header(struct table_reader *reader, struct string_list *header)
+static int check_names(const struct csv_table *table)
 {
-	const unsigned int line = reader->line;
-	const int r = read_csv_record(reader, header);
+	const struct string_list *names = &table->head.cells;
 
-	if (r < 0)
-		return r;
-	for (size_t i = 0; i < header->nr; i++) {
-		const struct string_list earlier = {header->items, .nr = i};
+	for (size_t i = 0; i < names->nr; i++) {
+		const struct string_list earlier = {names->items, .nr = i};
 
-		if (header->items[i][0] && string_list_has(&earlier, header->items[i]))
+		if (names->items[i][0] && string_list_has(&earlier, names->items[i]))
 			return fail(-EINVAL, "%s:%u: two columns have the name \"%.64s\"",
-				    reader->file, line, header->items[i]);
+				    table->file, table->head.line, names->items[i]);
 	}
 	return 0;
 }
 
-static int read_csv_table(struct table_reader *reader)
+static int read_csv_table(struct table_reader *reader, const char *key_column)
 {
-	struct string_list header = {}, cells = {};
-	int r;
+	const struct csv_hints hints = {.rank_header = rank_table_header, .data = key_column};
 
-	reader->separator = find_separator(reader->at);
-	r = read_csv_header(reader, &header);
-	while (r == 0 && skips_character(reader, '\n')) {
-		const unsigned int line = reader->line;
-
-		r = read_csv_record(reader, &cells);
-		if (r == 0 && !are_all_empty(&cells))
-			r = add_csv_row(reader, &header, &cells, line);
-	}
-	return r;
+	if (!csv_find_table(reader->arena, reader->file, reader->at,
+			    (size_t)(reader->end - reader->at), &hints, &reader->csv))
+		return fail(-EINVAL, "%s: there is no header of at most %d columns", reader->file,
+			    CSV_COLUMNS_MAX);
+	if (check_names(&reader->csv) < 0)
+		return -EINVAL;
+	return csv_read_rows(&reader->csv, add_csv_row, reader);
 }
 
 /* ---- JSON ------------------------------------------------------------------------------------ */
@@ -261,7 +194,8 @@ static int read_json_page(struct table_reader *reader)
 
 static int read_json_document(struct table_reader *reader)
 {
-	const struct table_reader start = *reader;
+	const unsigned int line = reader->line;
+	const char *start = reader->at;
 	json_t *value;
 	int r;
 
@@ -270,11 +204,11 @@ static int read_json_document(struct table_reader *reader)
 	r = read_json_value(reader, &value);
 	if (r < 0)
 		return r;
+	api_pages_add(&reader->pages, value);
 	if (!json_is_array(json_object_get(value, "results")))
-		return add_table_row(reader, value, start.line);
-	*reader = start;
-	reader->nr_in_all = json_number(value, "count");
-	reader->has_next_page = json_text(value, "next") != NULL;
+		return add_table_row(reader, value, line);
+	reader->at = start;
+	reader->line = line;
 	return read_json_page(reader);
 }
 
@@ -287,27 +221,21 @@ static int read_json_table(struct table_reader *reader)
 			return r;
 		skip_any_of(reader, " \t\r\n");
 	}
-	if (reader->has_next_page || reader->nr_in_all > (json_int_t)reader->rows->nr)
-		return fail(
-			-EINVAL,
-			"%s: it has %zu rows, which are only some pages of a longer list: append "
-			"the others, in their order",
-			reader->file, reader->rows->nr);
-	return 0;
+	return api_pages_check(&reader->pages, reader->file);
 }
 
 int table_file_read(struct arena *arena, const char *file, const char *text, size_t bytes,
-		    struct table_rows *rows)
+		    const char *key_column, struct table_rows *rows)
 {
-	struct table_reader reader = {arena, file, text, text + bytes, 1, .rows = rows};
+	const char *start = text + text_mark_bytes(text);
+	struct table_reader reader = {arena, file, start, text + bytes, 1, .rows = rows};
+	const char first = start[strspn(start, " \t\r\n")];
 
 	*rows = (struct table_rows){};
-	if (strlen(text) != bytes)
-		return fail(-EINVAL, "%s: it has a NUL byte; save it as UTF-8", file);
-	if (begins_with(text, BYTE_ORDER_MARK))
-		advance_by(&reader, strlen(BYTE_ORDER_MARK));
-	skip_any_of(&reader, " \r\n");
-	if (*reader.at == '[' || *reader.at == '{')
-		return read_json_table(&reader);
-	return read_csv_table(&reader);
+	if (text_check_utf8(file, text, bytes) < 0)
+		return -EINVAL;
+	if (first != '[' && first != '{')
+		return read_csv_table(&reader, key_column);
+	skip_any_of(&reader, " \t\r\n");
+	return read_json_table(&reader);
 }

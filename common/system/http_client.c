@@ -203,7 +203,7 @@ static size_t on_bytes(char *bytes, size_t size, size_t nr, void *data)
 	return CURL_WRITEFUNC_ERROR;
 }
 
-/* libcurl takes any end of a TLS connection for a proper one, and shows alerts only in its trace. */
+/* libcurl accepts any end of a TLS connection, and shows alerts only in its trace. */
 static int on_trace(CURL *easy, curl_infotype type, char *bytes, size_t nr, void *data)
 {
 	static const char close_notify[] = {1, 0};

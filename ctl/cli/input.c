@@ -9,6 +9,8 @@ enum exit_status input_read(const char *file, size_t longest, char **text, size_
 
 	if (r == 0)
 		return EXIT_DONE;
+	if (r == -EFBIG && longest >= 1 << 20)
+		return input_error("%s: the file is larger than %zu MiB", file, longest >> 20);
 	print_error("%s: %s", file, strerror(-r));
 	if (r == -ENOMEM)
 		return EXIT_FAILED;

@@ -117,6 +117,9 @@ static enum exit_status add_file(const struct invocation *call, struct prefix_li
 	if (fd < 0)
 		return input_error("%s: %s", file.name, strerror(errno));
 	r = file_read_stream(fd, LIST_FILE_MAX_BYTES, &text, &bytes);
+	if (r == -EFBIG)
+		return input_error("%s: the file is larger than %u MiB", file.name,
+				   LIST_FILE_MAX_BYTES >> 20);
 	if (r < 0)
 		return input_error("%s: %s", file.name, strerror(-r));
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */

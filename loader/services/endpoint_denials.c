@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the Kubernetes Services through which a pod could reach an endpoint that the operator's
- * policy denies to it. Its vport sees only the Service's address, so the follower must close them. */
+ * policy denies to it. Its vport sees only the Service's address, so the follower closes them. */
 #include "common/base/addr.h"
 #include "loader/host/proposed_state.h"
 #include "loader/services/endpoint_denials.h"

@@ -19,7 +19,7 @@ Source0:       dfw-%{version}.tar.gz
 BuildRequires: bison bpftool clang >= 19 flex gcc jq make pkgconfig /usr/bin/curl /usr/bin/esbuild
 BuildRequires: libbpf-devel >= 1.1 libcurl-devel >= 7.87 libxdp-devel >= 1.3 sqlite-devel >= 3.36
 BuildRequires: cjose-devel elfutils-libelf-devel expat-devel glib2-devel gnutls-devel jansson-devel
-BuildRequires: libcap-ng-devel libfixbuf-devel libmicrohttpd-devel libmnl-devel libpcap-devel
+BuildRequires: libcap-ng-devel libcsv-devel libfixbuf-devel libmicrohttpd-devel libmnl-devel libpcap-devel
 BuildRequires: libseccomp-devel libsodium-devel nanomsg-devel ncurses-devel openssl-devel zlib-devel
 Requires:      nftables
 Recommends:    iproute

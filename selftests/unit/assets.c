@@ -93,13 +93,16 @@ static const struct {
 	 "2:a role=web labels=p;q 4:b -role -labels [the rest of role] [vcpus]"},
 
 	{"a last page is missing", "{'count':2,'next':'u','results':[{'name':'a'}]}", "",
-	 "f: it has 1 rows, which are only some pages of a longer list: append the others, in "
-	 "their order"},
+	 "f: it names a next page, so it is only a part of a longer list: append the other pages, "
+	 "in their order"},
 	{"a first page is missing", "{'count':2,'next':null,'results':[{'name':'a'}]}", "",
-	 "f: it has 1 rows, which are only some pages of a longer list: append the others, in "
-	 "their order"},
+	 "f: it has only 1 of the 2 rows that it counts: it is cut off, or lacks a page"},
 	{"an empty file", "name,app\n", "", "f: there are no rows"},
-	{"a short row", "name,app\na,1\nb\n", "", "f:3: the row has 1 cells, but the header has 2"},
+	{"a short row", "name,app\na,1\nb\n", "",
+	 "f:3: the row has 1 cells between commas, but line 1 has 2"},
+	{"a sorted header", "a,1\nname,app\nz,2", "",
+	 "f:1: a whole row stands above the header: move it down, or leave an empty line below a "
+	 "title"},
 	{"a value without a column", "name,\na,1\n", "", "f:2: column 2 has a value, but no name"},
 	{"a repeated column", "name,app,app\n", "", "f:1: two columns have the name \"app\""},
 	{"columns that differ in case", "name,app,App\na,1,2", "tag:app=app",
@@ -107,7 +110,8 @@ static const struct {
 	{"an open quote", "name,app\na,'x\n\n", "", "f:2: a quote is not closed"},
 	{"text after a quote", "name,app\na,'x'y", "",
 	 "f:2: text follows the closing quote of a cell"},
-	{"Latin-1", "name,app\na,\xe9\n", "", "f:2: the text is not UTF-8"},
+	{"Latin-1", "name,app\na,\xe9\n", "",
+	 "f:2: the text is not UTF-8: save it in that encoding"},
 	{"a row without a name", "name,app\n,x", "",
 	 "f:2: the row has no name in the column \"name\"; see --name"},
 	{"a misspelt column", "name,app\na,x", "tag:app=ap", "f:2: no row has the column \"ap\""},
@@ -181,7 +185,7 @@ static bool reads_random_table(void)
 		}
 	}
 	file = memory_stream_close(&stream, &arena);
-	if (table_file_read(&arena, "f", file, strlen(file), &rows) < 0 || rows.nr != ROWS)
+	if (table_file_read(&arena, "f", file, strlen(file), NULL, &rows) < 0 || rows.nr != ROWS)
 		return false;
 	for (int row = 0; row < ROWS; row++) {
 		unsigned int line = 1;

@@ -16,7 +16,15 @@ static const char *const understood[][2] = {
 	{"198.51.100.0- 198.51.100.255\n198.51.100.0 -198.51.100.255", NET " " NET},
 	{"198.51.100.0 255.255.255.0 192.0.2.1 255.255.255.255", NET " 192.0.2.1"},
 	{"198.51.100.0\t198.51.100.255\t24\t900\tA Net, Inc.\tZZ\tabuse@example.org", NET},
-	{"#\nStart\tEnd\tNetblock\n198.51.100.0\t198.51.100.255\t24\t9\t-\t-\t-", NET},
+	{"#\nStart\tEnd\tNetblock\tAttacks\n198.51.100.0\t198.51.100.255\t24\t9", NET},
+	{"seen;ipv4;ipv6\n2026;192.0.2.1;::1\n2026;;::2", "192.0.2.1 ::1 ::2"},
+	{"Blocked\n\nIP address\n192.0.2.1 # why\n\"192.0.2.2\"", "192.0.2.1 192.0.2.2"},
+	{"; IP list\n;IP ranges\n" NET " ; SBL1", NET},
+	{"192.0.2.1\r192.0.2.2\r", "192.0.2.1 192.0.2.2"},
+	{"# caf\xe9\n192.0.2.1", "192.0.2.1"},
+	{"ip,note\n#192.0.2.1,old\n# a, b, c\n\"192.0.2.2\n192.0.2.3\",two", "192.0.2.2 192.0.2.3"},
+	{"ip,note\n198.51.100.0 255.255.255.0,x", NET},
+	{"#;ip\n1;192.0.2.1", "192.0.2.1"},
 	{"ip_start,ip_end,country\n\"192.0.2.1\",\"192.0.2.2\",ZZ", "192.0.2.1 192.0.2.2"},
 	{"192.0.2.1;9\n192.0.2.0 ; 24 reports\n" NET ";24", "192.0.2.1 192.0.2.0 " NET},
 	{"[\"192.0.2.1\",\"192.0.2.9\"]", "192.0.2.1 192.0.2.9"},
@@ -84,7 +92,13 @@ static const char *const refused[] = {
 	"\n198.51.100.0,ZZ,24",
 	"network,size\n198.51.100.0,256",
 	"start,count\n198.51.100.0,256",
-	"seen,ipv4,ipv6\n2026,192.0.2.1,::1",
+	"ip,peer\n192.0.2.1,::1",
+	"ip,note\n192.0.2.1",
+	"ip,note\n192.0.2.1,caf\xe9",
+	"ip,note\n192.0.2.1,\"open\n192.0.2.2,x",
+	"\n198.51.100.0;scans;255.255.255.0",
+	"\n198.51.100.0,#4711,24",
+	"\n192.0.2.1,\"replaces\n192.0.2.77\"",
 	"\nnetwork length\n198.51.100.0 24",
 	"{\n\"192.0.2.1\":1}",
 	"\n::1-ffff::",
@@ -264,6 +278,22 @@ int main(void)
 		CHECK(refuses_line_2(text, sizeof(text) - 1));
 		CHECK(refuses_line_2(json, sizeof(json) - 1));
 		CHECK(refuses_line_2(blanks, strlen(blanks)));
+	}
+	TEST("a part of a list, and a file that is no UTF-8, are refused with the cause")
+	{
+		static const char *const causes[][2] = {
+			{"{\"next\":\"u\",\"results\":[{\"ip\":\"::1\"}]}", "next page"},
+			{"{\"nextLink\":\"u\",\"value\":[\"::1\"]}", "next page"},
+			{"{\"count\":2,\"results\":[{\"ip\":\"::1\"}]}", "1 of the 2 rows"},
+			{"{\"cidr\":\"::1\"}\n{\"type\":\"metadata\",\"records\":2}", "cut off"},
+			{"\xff\xfe:", "UTF-16"},
+			{"PK\x03\x04", "workbook"},
+			{"0.0.0.1-255.255.255.254\n1::1-1::ffff:ffff:fffe", "may have 100 entries"},
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(causes); i++)
+			CHECK(is_refused(causes[i][0]) &&
+			      strstr(failure_text(-EINVAL), causes[i][1]));
 	}
 	TEST("an exception removes or splits the prefixes of its own family")
 	{

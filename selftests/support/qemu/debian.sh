@@ -257,7 +257,7 @@ ARM64_PROGRAMS=(bash bpftool busybox-static gojq iproute2 iputils-ping jq netcat
     util-linux)
 ARM64_HEADERS=(libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev libfixbuf-dev libglib2.0-dev
     libjansson-dev libmicrohttpd-dev libmnl-dev libnanomsg-dev libncurses-dev libsodium-dev
-    libcjose-dev libcap-ng-dev libseccomp-dev libssl-dev
+    libcjose-dev libcap-ng-dev libcsv-dev libseccomp-dev libssl-dev
     libexpat1-dev libgnutls28-dev libpcap0.8-dev libsqlite3-dev libxdp-dev linux-libc-dev
     zlib1g-dev)
 CROSS_COMPILER=({binutils,cpp-12,gcc-12}-aarch64-linux-gnu libgcc-{12-dev,s1}-arm64-cross)
