@@ -4,7 +4,8 @@
 
 /* Compiles `same` and `different`. The vports at a rule's remote end are partitioned by their
  * values of the compared tags, and each part is an address set. Vports share a rule list only if
- * they have the same values, so each list has its own choice of these sets.
+ * they have the same values, so each list has its own choice of these sets. Under `different` that would
+ * be nearly all, so a list rather takes their union, and excludes the part with its own values.
  *
  * The functions may call out_of_memory(). */
 
@@ -15,12 +16,16 @@
 void peer_sets_extend_key(struct compiler *compiler, struct set_list *key, size_t nr,
 			  const struct policy_vport *vport);
 
+/* Whether the list matches exactly the addresses of the vports that it selects. */
+bool peer_sets_are_vports(const struct compiler *compiler, const struct operand_list *list);
+
 /* Returns the partition for the rule's remote end. Rules that would have equal ones share it. */
 struct peer_partition *peer_sets_partition(struct compiler *compiler, const struct rule *rule,
 					   enum rule_end end);
-/* Returns the sets of the peers that match at this vport. Callers share the list's items. */
-struct set_list peer_sets_matching(struct compiler *compiler, struct peer_partition *partition,
-				   const struct policy_vport *local);
+/* Returns the condition on the peers that match at this vport. Callers share the lists' items.
+ * `out` is empty unless peer_sets_are_vports(). */
+struct address_match peer_sets_matching(struct compiler *compiler, struct peer_partition *partition,
+					const struct policy_vport *local);
 /* Forgets which of compiler->vports are in each part, before the scratch memory is freed. */
 void peer_sets_release_vports(struct compiler *compiler);
 

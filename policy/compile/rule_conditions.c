@@ -271,16 +271,6 @@ static void match_remote(struct compiler *compiler, const struct rule *rule, enu
 			(struct set_role){.remote = true, .ambiguous = denies}, match);
 }
 
-/* Whether the list matches exactly the addresses of the vports that it selects. */
-static bool is_union_of_vports(const struct compiler *compiler, const struct operand_list *list)
-{
-	list_for_each (operand, list)
-		if (operand->negated || operand_has_exceptions(operand) ||
-		    operand_has_addresses(compiler, operand))
-			return false;
-	return true;
-}
-
 /* Builds match->common[end]. An address has no values if its owner is uncertain, or if it has
  * joined a group at run time, so a denial matches it. An address that the end excludes stays
  * excluded, even if a matching peer shares it. */
@@ -295,7 +285,7 @@ static void match_beside_peers(struct compiler *compiler, struct rule_match *mat
 		*list_push(&compiler->scratch, &common->in) = ambiguous_set(compiler);
 		list_sets(compiler, NULL, operands, false, (struct set_role){}, &common->in);
 	}
-	if (is_union_of_vports(compiler, operands))
+	if (peer_sets_are_vports(compiler, operands))
 		return;
 	match_remote(compiler, match->rule, end, whole);
 	*list_push(&compiler->scratch, &others.out) =
@@ -320,7 +310,8 @@ static void match_peers(struct compiler *compiler, struct rule_list *list, size_
 			enum rule_end end)
 {
 	struct rule_match *match = match_of_entry(compiler, list->entries[n]);
-	struct set_list peers, *in;
+	struct address_match peers;
+	struct set_list *in;
 
 	if (!match->partition[end]) {
 		match->partition[end] = peer_sets_partition(compiler, match->rule, end);
@@ -330,13 +321,13 @@ static void match_peers(struct compiler *compiler, struct rule_list *list, size_
 		meter_add(&compiler->meter, QUOTA_TABLE_BYTES, list->nr * sizeof(*list->remote));
 		list->remote = arena_new(&compiler->scratch, struct address_match, list->nr);
 	}
-	list->remote[n].out = match->common[end].out;
 	in = &list->remote[n].in;
 	peers = peer_sets_matching(compiler, match->partition[end], list->vport);
-	in->capacity = peers.nr + match->common[end].in.nr;
+	list->remote[n].out = peers.out.nr ? peers.out : match->common[end].out;
+	in->capacity = peers.in.nr + match->common[end].in.nr;
 	meter_add(&compiler->meter, QUOTA_TABLE_BYTES, in->capacity * sizeof(*in->items));
 	in->items = arena_new(&compiler->scratch, uint32_t, in->capacity);
-	list_for_each (set, &peers)
+	list_for_each (set, &peers.in)
 		in->items[in->nr++] = *set;
 	list_for_each (set, &match->common[end].in)
 		in->items[in->nr++] = *set;

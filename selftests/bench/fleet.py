@@ -230,6 +230,7 @@ def enforced(wanted):
 class Fleet:
     """A cluster. The last `stopped` vports of each host have no device yet."""
     invitation_options = ()
+    profiles = ""  # they begin its first policy
 
     def __init__(self, name, build, hosts, vports, stopped=0, hook="clsact", live=None, replicas=1):
         progress(f"a fleet of {vports:,} vports on {hosts} hosts")
@@ -239,12 +240,17 @@ class Fleet:
         place.space_make(self.switch)
         place.sh(f"ip -n {self.switch} link add br0 up type bridge mcast_snooping 0")
         with concurrent.futures.ThreadPoolExecutor(os.cpu_count()) as pool:
-            self.hosts = list(pool.map(lambda i: Member(self, i, vports // hosts, live),
-                                       range(hosts)))
+            self.hosts = list(pool.map(lambda i, nr: Member(self, i, nr, live), range(hosts),
+                                       self.divide(vports, hosts)))
         self.stopped = [host.vports[-1 - i] for i in range(stopped) for host in self.hosts]
         self.add_neighbours()
         self.join(replicas)
         self.fill()
+
+    @staticmethod
+    def divide(vports: int, hosts: int) -> list[int]:
+        """Returns each host's number of vports."""
+        return [vports // hosts] * hosts
 
     def add_neighbours(self):
         """All namespaces share one limit on learned neighbours, which 33 hosts would exceed."""
@@ -276,7 +282,8 @@ class Fleet:
             self.pace(host, "has joined")
         until("all hosts are alive", lambda: first.ctl("-j", "cluster", "status").count('"alive"')
               >= len(self.hosts))
-        first.ctl("policy", "apply", first.file("policy.dfw", policy_text()), "--wait", "60")
+        policy = first.file("policy.dfw", self.profiles + policy_text())
+        first.ctl("policy", "apply", policy, "--wait", "60")
 
     def fill(self):
         stopped = set(self.stopped)

@@ -110,7 +110,10 @@ static struct policy *random_policy(void)
 			n, n, 20 + random_port());
 	fputs("high: reject in from 172.16.0.0/17 service tcp 1050-60000, icmp-echo\n"
 	      "}\ntier apps {\n"
-	      "peers: allow from tag role=r0 to tag role=r1 service tcp 1002-1010 same app\n",
+	      "peers: allow from tag role=r0 to tag role=r1 service tcp 1002-1010 same app\n"
+	      "apart: drop from any-vport to tag role=r2 service tcp 1011-1030 different app\n"
+	      "others: allow from tag role=r1 to any-vport service tcp 1031 same env different "
+	      "app\n",
 	      out);
 	for (uint32_t n = 0; n < estate.nr_apps; n++)
 		write_app(out, n);

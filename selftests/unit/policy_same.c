@@ -13,6 +13,7 @@
 #include "policy/analyse/prove.h"
 #include "policy/compile/evaluate.h"
 #include "policy/followed.h"
+#include "selftests/support/classifier/in_place.h"
 #include "selftests/support/classifier/random.h"
 #include "selftests/unit/check.h"
 #include "selftests/unit/policy_files.h"
@@ -314,8 +315,12 @@ static void check_rules(void)
 {
 	struct world world = random_world();
 	const struct compile_input input = input_of(&world, false);
-	struct compiled *tables = tables_of(input);
+	struct compiled *tables;
 
+	/* Then even these few vports exclude their own values from a union. */
+	if (one_in(2))
+		policy_use_parts((struct policy *)input.policy);
+	tables = tables_of(input);
 	for (size_t peer = 1; peer < VPORTS; peer++)
 		admits(input, tables, peer);
 	if (one_in(3))
