@@ -196,6 +196,10 @@ struct compiler {
 	const struct rule **rules;   /* the active rules, in evaluation order */
 	struct rule_match **matches; /* the conditions of each; NULL if no new list has the rule */
 	size_t nr_rules;
+	struct {
+		uint32_t *of_rule; /* by rule * DFW_DIRECTIONS + direction */
+		LIST_OF(const char *) texts;
+	} required_tags;		   /* see required_tags.h */
 	LIST_OF(struct rule_list *) lists; /* the distinct rule lists, which vports share */
 	struct hash_table list_by_entries;
 	LIST_OF(struct address_set) address_sets;
@@ -267,15 +271,35 @@ void note_tenant_tier(struct compiled_vport *vport, const struct tier *tier);
 /* Prepares to test operands against one vport. The result is valid until the next call. */
 struct vport_query compiler_query_vport(struct compiler *compiler,
 					const struct policy_vport *vport);
-/* Whether the operand is a group that makes end_is_mixed() true. */
-bool operand_is_mixed(const struct compiler *compiler, const struct operand *operand);
+
 /* Whether the operand names addresses directly, rather than through vports. */
-bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand);
+static inline bool operand_has_addresses(const struct compiler *compiler,
+					 const struct operand *operand)
+{
+	return operand->kind == OPERAND_PREFIX ||
+	       (operand->kind == OPERAND_GROUP &&
+		compiler->groups[operand->group->index].has_addresses);
+}
+
+/* Whether the operand is a group that makes end_is_mixed() true. */
+static inline bool operand_is_mixed(const struct compiler *compiler, const struct operand *operand)
+{
+	return operand_has_exceptions(operand) && operand_has_addresses(compiler, operand) &&
+	       (operand->group->has_vports || operand->group->excepts_vports);
+}
+
 /* Whether a rule's `from` or `to` has a group with exceptions that involves both addresses and
  * vports. As the local end it may match only some of a vport's own addresses, which the ENTRY_*
  * flags cannot express. So every vport gets such a rule, and each rule list has its own sets for
  * it. */
-bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list);
+static inline bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list)
+{
+	for (size_t i = 0; i < list->nr; i++)
+		if (operand_is_mixed(compiler, &list->items[i]))
+			return true;
+	return false;
+}
+
 /* Returns the entries of the rules that apply to these of compiler->vports, at the index
  * i * DFW_DIRECTIONS + direction, in the scratch arena. During a compile, `seen` has a zeroed flag
  * for each group, and compiler->telling is filled. Otherwise it is NULL. */

@@ -4,28 +4,8 @@
 #include <string.h>
 
 #include "policy/compile/peer_sets.h"
+#include "policy/compile/required_tags.h"
 #include "common/base/util.h"
-
-bool operand_has_addresses(const struct compiler *compiler, const struct operand *operand)
-{
-	return operand->kind == OPERAND_PREFIX ||
-	       (operand->kind == OPERAND_GROUP &&
-		compiler->groups[operand->group->index].has_addresses);
-}
-
-bool operand_is_mixed(const struct compiler *compiler, const struct operand *operand)
-{
-	return operand_has_exceptions(operand) && operand_has_addresses(compiler, operand) &&
-	       (operand->group->has_vports || operand->group->excepts_vports);
-}
-
-bool end_is_mixed(const struct compiler *compiler, const struct operand_list *list)
-{
-	for (size_t i = 0; i < list->nr; i++)
-		if (operand_is_mixed(compiler, &list->items[i]))
-			return true;
-	return false;
-}
 
 /* Collects the vport selectors of a group that mixes addresses, vports and exceptions. They decide
  * which of a vport's own addresses the group matches. */
@@ -220,20 +200,28 @@ struct set_list *compile_list_entries(struct compiler *compiler,
 		.positions = arena_new(&compiler->scratch, uint32_t, compiler->nr_vports),
 		.selected = arena_alloc(&compiler->scratch, bytes),
 	};
+	const struct tier *tier = NULL;
+	const bool *among;
 
 	for (uint32_t i = 0; i < nr; i++) {
 		bitmap_set(builder.here, vports[i].vport);
 		builder.positions[vports[i].vport] = i;
 	}
+	among = required_tags_among(compiler, builder.here);
 	for (size_t i = 0; i < compiler->nr_rules; i++) {
+		const bool goes_in = required_tags_allow(compiler, among, i, DFW_IN);
+		const bool goes_out = required_tags_allow(compiler, among, i, DFW_OUT);
 		const struct rule *rule = compiler->rules[i];
 
-		if (i == 0 || compiler->rules[i - 1]->tier != rule->tier)
+		if (!goes_in && !goes_out)
+			continue;
+		if (rule->tier != tier)
 			match_vports(compiler, &rule->tier->applied_to, &builder.confined);
+		tier = rule->tier;
 		match_vports(compiler, &rule->applied_to, &builder.applied);
-		if (rule->direction != RULE_OUT)
+		if (goes_in)
 			add_entries(&builder, i, rule, DFW_IN);
-		if (rule->direction != RULE_IN)
+		if (goes_out)
 			add_entries(&builder, i, rule, DFW_OUT);
 	}
 	return builder.lists;
@@ -254,6 +242,7 @@ static void assign_lists(struct compiler *compiler, struct compiled_vport *vport
 
 void rule_lists_build(struct compiler *compiler)
 {
+	required_tags_build(compiler);
 	assign_lists(compiler, compiler->out->vports, compiler->out->nr_vports,
 		     arena_new(&compiler->scratch, bool, compiler->policy->groups.nr));
 }

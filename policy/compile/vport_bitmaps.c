@@ -9,10 +9,6 @@
 
 #define MATCH_STEPS 32 /* the fixed cost of matching a pattern, in steps of the compiler */
 
-struct vport_indices {
-	LIST_OF(uint32_t);
-};
-
 static void index_in(struct arena *arena, struct hash_table *index, const char *key, size_t vport)
 {
 	struct vport_indices *list = hash_table_find_name(index, key);

@@ -10,6 +10,10 @@
 #include "common/base/hash_table.h"
 #include "policy/compile/meter.h"
 
+struct vport_indices {
+	LIST_OF(uint32_t);
+};
+
 struct vport_bitmaps {
 	struct arena *arena;
 	const struct policy_vport *items;
