@@ -22,6 +22,8 @@ struct notes {
 	struct vport_bitmaps vports;
 	struct meter meter;
 	uint64_t *matched; /* a bitmap of vports */
+	/* by group: one of its members is known to select a vport, and it has no exceptions */
+	bool *is_inhabited;
 	struct arena arena;
 	const struct policy_vport *given; /* NULL: the vports are not known */
 	size_t nr_given;
@@ -37,7 +39,8 @@ static bool means_nobody(struct notes *notes, const struct operand *operand)
 	if (operand->kind == OPERAND_ANY || operand->kind == OPERAND_PREFIX || operand->negated)
 		return false;
 	if (operand->kind == OPERAND_GROUP &&
-	    (operand->group->has_addresses || !operand->group->members.nr))
+	    (operand->group->has_addresses || !operand->group->members.nr ||
+	     notes->is_inhabited[operand->group->index]))
 		return false;
 	return !vport_bitmaps_any(&notes->vports, operand);
 }
@@ -94,14 +97,20 @@ static void look_at_tag(struct notes *notes, const struct place *place, const st
 		   suggestion_text(&suggestion, mean));
 }
 
-static void look_at_members(struct notes *notes, const struct operand_list *list)
+/* Returns whether a selector of the list is known to match a vport. */
+static bool look_at_members(struct notes *notes, const struct operand_list *list)
 {
+	bool has_vport = false;
+
 	list_for_each (operand, list) {
 		struct operand everywhere = *operand;
 
 		everywhere.within = NULL;
-		if (!means_nobody(notes, &everywhere))
+		if (!means_nobody(notes, &everywhere)) {
+			has_vport |= operand_is_selector(operand) && !operand->negated &&
+				     !operand->within;
 			continue;
+		}
 		if (operand->kind == OPERAND_TAG)
 			look_at_tag(notes, &operand->place, operand->tag);
 		else if (operand->kind == OPERAND_NETWORK)
@@ -114,6 +123,7 @@ static void look_at_members(struct notes *notes, const struct operand_list *list
 			errors_add(notes->errors, &operand->place, "no VM is called '%s'",
 				   operand->pattern);
 	}
+	return has_vport;
 }
 
 static bool all_nobody(struct notes *notes, const struct operand_list *list)
@@ -286,10 +296,14 @@ static int look_at_policy(void *data)
 	notes->vports.meter = &notes->meter;
 	notes->vports.meters_all = true;
 	notes->matched = arena_new(&notes->arena, uint64_t, notes->vports.words + 1);
+	notes->is_inhabited = arena_new(&notes->arena, bool, policy->groups.nr);
 	/* Skip the files of dfw-follow, which also writes rules for VMs that have no vport yet. */
-	for (size_t i = 0; i < policy->groups.nr; i++)
-		if (!file_is_followed(policy->groups.items[i]->place.file))
-			look_at_members(notes, &policy->groups.items[i]->members);
+	list_for_each (group, &policy->groups) {
+		if (file_is_followed((*group)->place.file))
+			continue;
+		if (look_at_members(notes, &(*group)->members) && !(*group)->exceptions.nr)
+			notes->is_inhabited[(*group)->index] = true;
+	}
 	list_for_each (group, &policy->groups) {
 		look_at_peers(notes, &(*group)->members);
 		look_at_peers(notes, &(*group)->exceptions);
