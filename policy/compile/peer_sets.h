@@ -4,8 +4,9 @@
 
 /* Compiles `same` and `different`. The vports at a rule's remote end are partitioned by their
  * values of the compared tags, and each part is an address set. Vports share a rule list only if
- * they have the same values, so each list has its own choice of these sets. Under `different` that would
- * be nearly all, so a list rather takes their union, and excludes the part with its own values.
+ * they have the same values, so each list has its own choice of these sets. Under `different` that
+ * would be nearly all, so a list rather takes their union, and excludes the part with its own
+ * values.
  *
  * The functions may call out_of_memory(). */
 

@@ -2,9 +2,9 @@
 #ifndef POLICY_REQUIRED_TAGS_H
 #define POLICY_REQUIRED_TAGS_H
 
-/* Most rules of a large policy apply only to vports with a certain tag, such as their application's.
- * An index of these tags lets the compiler skip the rules that cannot concern some vports, without
- * reading them. The functions may call out_of_memory(). */
+/* Most rules of a large policy apply only to vports with a certain tag, such as their
+ * application's. An index of these tags lets the compiler skip the rules that cannot concern some
+ * vports, without reading them. The functions may call out_of_memory(). */
 
 #include "policy/compile/compile.h"
 

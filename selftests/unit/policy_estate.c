@@ -170,9 +170,10 @@ static struct dfw_row_chunk bits_of(const struct compiled_ruleset *ruleset, stru
 	return ruleset->chunks[dfw_row_chunk_index(&row, 0, 0)];
 }
 
-/* Whether each class has the twin's row, by a lookup and in the listing. */
+/* Whether each class has the twin's row, by a lookup and in the listing. `in_twin` has the twin's
+ * number of each class, or is NULL if they are the same. */
 static bool rows_agree(const struct compiled_ruleset *ruleset, const struct compiled_ruleset *twin,
-		       enum dfw_dimension dimension, uint32_t nr_classes)
+		       enum dfw_dimension dimension, uint32_t nr_classes, const uint32_t *in_twin)
 {
 	_cleanup_arena_ struct arena scratch = {};
 	const struct row_listing listing = ruleset_list_rows(&scratch, ruleset, dimension);
@@ -183,8 +184,8 @@ static bool rows_agree(const struct compiled_ruleset *ruleset, const struct comp
 	for (uint32_t class = 0; class < nr_classes; class ++) {
 		const struct dfw_row_ref row = ruleset_row_ref(ruleset, dimension, class);
 		const struct dfw_row_chunk bits = bits_of(ruleset, row);
-		const struct dfw_row_chunk wanted =
-			bits_of(twin, ruleset_row_ref(twin, dimension, class));
+		const struct dfw_row_chunk wanted = bits_of(
+			twin, ruleset_row_ref(twin, dimension, in_twin ? in_twin[class] : class));
 		const struct dfw_row_ref *listed =
 			&listing.part_rows[listing.partition ? listing.partition->part_of[class]
 							     : 0];
@@ -200,14 +201,23 @@ static bool rows_agree(const struct compiled_ruleset *ruleset, const struct comp
 
 static bool tables_agree(const struct compiled *tables, const struct compiled *twin)
 {
-	const uint32_t nr = twin->nr_address_classes;
+	const uint32_t nr = tables->nr_address_classes;
 	const uint32_t nr_classes[DFW_DIMENSIONS] = {
 		nr, nr, nr, twin->nr_l4_classes, twin->nr_source_classes, 1};
+	uint32_t *in_twin = arena_new(&arena, uint32_t, nr);
 
+	/* Under `different` the twin has other sets, but it lists the same addresses. */
+	if (tables->nr_exact != twin->nr_exact || tables->nr_prefixes4 != twin->nr_prefixes4)
+		return false;
+	for (size_t i = 0; i < twin->nr_exact; i++)
+		in_twin[tables->exact[i].class] = twin->exact[i].class;
+	for (size_t i = 0; i < twin->nr_prefixes4; i++)
+		in_twin[tables->prefixes4[i].class] = twin->prefixes4[i].class;
 	for (size_t i = 0; i < twin->nr_rulesets; i++)
 		for (enum dfw_dimension dimension = 0; dimension < DFW_DIMENSIONS; dimension++)
 			if (!rows_agree(&tables->rulesets[i], &twin->rulesets[i], dimension,
-					nr_classes[dimension]))
+					nr_classes[dimension],
+					dimension < DFW_DIM_L4 ? in_twin : NULL))
 				return false;
 	return tables->nr_rulesets == twin->nr_rulesets;
 }
