@@ -38,6 +38,8 @@
 #define FOLLOW_MIGRATION_TAG "dfw-migration"
 /* Some of the guest's labels are no tags, since no rule tests them. */
 #define FOLLOW_LABELS_TAG "dfw-labels"
+/* A user of the platform whom the operator does not trust may edit the guest. */
+#define FOLLOW_OWNED_TAG "dfw-owned"
 /* Vports of one host with the same value of this tag are siblings. */
 #define SIBLINGS_TAG "dfw-siblings"
 

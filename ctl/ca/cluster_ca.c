@@ -391,6 +391,17 @@ static uint32_t reserved_id(const struct authority *authority, const char *text)
 	return (uint32_t)id;
 }
 
+/* Only the ids that it has reserved tell of a reusable invitation. */
+static void warn_of_shared_key(const struct authority *authority, const char *name)
+{
+	if (authority->index.next > authority->index.hosts.nr + INVITATION_USES)
+		print_error(
+			"warning: if %s has read a reusable invitation, as each node of Proxmox VE "
+			"can, it has the CA's key, and can join again; then run `dfwctl cluster "
+			"rotate --ca`, and afterwards add --retire",
+			name);
+}
+
 static enum exit_status end_membership(const struct invocation *call, bool forget)
 {
 	_cleanup_authority_ struct authority *authority = NULL;
@@ -441,6 +452,8 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 	status = authority_sign_trust_bundle(authority);
 	if (status != EXIT_DONE)
 		return status;
+	if (!old)
+		warn_of_shared_key(authority, name);
 	if (forget) {
 		membership_warn_of_feeds(call, name);
 		return print_trust_bundle(call, authority, "host forgotten");

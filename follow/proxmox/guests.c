@@ -451,6 +451,8 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 	};
 	if (cluster->only_ipam)
 		tags_add(arena, vport.settings.tags, PVE_IPAM_TAG, "yes");
+	if (cluster->distrusts_owners && guest->owners)
+		tags_add(arena, vport.settings.tags, FOLLOW_OWNED_TAG, "yes");
 	/* Proxmox VE tracks the connections of all NICs in one table. */
 	if (reader->nr_nics > 1)
 		tags_add(arena, vport.settings.tags, SIBLINGS_TAG, guest->id);

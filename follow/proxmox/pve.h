@@ -79,6 +79,7 @@ struct pve_cluster {
 	const char *profile; /* the profile of all vports if rules are not followed */
 	bool filters_node;   /* create vports that filter this node's own traffic */
 	bool only_ipam; /* a NIC has, and sends from, only the addresses that the IPAM assigns */
+	bool distrusts_owners; /* guests have owners, and the operator has not said to trust them */
 	const struct pve_sdn *sdn;
 	struct pve_members members;
 	struct pve_tag_access tag_access;

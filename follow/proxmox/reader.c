@@ -361,6 +361,8 @@ static int begin_pass(struct pass *pass)
 	cluster->tag_access =
 		pve_read_tag_access(&pass->scratch, shared_text(pass, "datacenter.cfg"));
 	read_owners(pass);
+	cluster->distrusts_owners =
+		pass->has_tenants && !streq(follow_setting(pve->follow, "addresses", NULL), "all");
 	if (!streq(rules, "none")) {
 		cluster->rules = shared_text(pass, "firewall/cluster.fw");
 		read_pools(pass);
@@ -480,7 +482,8 @@ static void put_guest(struct pass *pass, struct pve_guest guest,
 	guest.is_new = guest_is_new(pass, guest.id, configuration);
 	if (owners) {
 		guest.owners = *owners;
-		version = arena_printf(&arena, "%s %s", version, *owners);
+		version = arena_printf(&arena, "%s %s %d", version, *owners,
+				       pass->cluster.distrusts_owners);
 	}
 	if (member)
 		version =
@@ -644,14 +647,13 @@ static void update_copies(struct pass *pass)
 {
 	struct pve *pve = pass->pve;
 	struct arena *arena = &pass->scratch.arena;
-	const char *addresses = follow_setting(pve->follow, "addresses", NULL);
-	const bool trusts_owners = !pass->has_tenants || streq(addresses, "all");
 	struct pve_copies now = {};
 
 	if (pve->has_zones) {
 		const struct wanted_vport_list nics = follow_wanted_vports(pve->follow, arena);
 
-		now = pve_find_copies(arena, pass->cluster.sdn, &nics, trusts_owners);
+		now = pve_find_copies(arena, pass->cluster.sdn, &nics,
+				      !pass->cluster.distrusts_owners);
 	}
 	pve->has_new_copies = !record_equal(pve_copies, &now, &pve->copies);
 	arena_free(&pve->copies_arena);

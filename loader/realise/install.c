@@ -10,6 +10,7 @@
 #include "libdfw/model/errors.h"
 #include "common/base/hash.h"
 #include "policy/compile/evaluate.h"
+#include "loader/realise/owned_guests.h"
 #include "loader/realise/live.h"
 #include "loader/kernel/limit_map.h"
 #include "loader/kernel/maps.h"
@@ -432,6 +433,17 @@ static void fill_steering(struct revision *revision, const struct vport_spec *sp
 		config->steering_tag = steering_take_tag(steering, &revision->tags, spec->name);
 }
 
+static void fill_owned_guard(struct revision *revision, const struct vport_spec *spec,
+			     struct dfw_vport_config *config)
+{
+	if (!revision->policy || !owned_guests_choose_checks(revision->policy, spec))
+		return;
+	if (!revision->guards_owned.set)
+		revision->guards_owned = SOME_BOOLEAN(owned_guests_need_guard(revision->policy));
+	if (revision->guards_owned.value)
+		owned_guests_guard(config);
+}
+
 static void fill_learning(struct revision *revision, const struct vport_spec *spec,
 			  struct dfw_vport_config *config)
 {
@@ -468,6 +480,7 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 	spec_take_profile(spec, revision_profile(revision, i), config);
 	fill_identity(config, spec);
 	fill_vport_prefixes(revision, i, config);
+	fill_owned_guard(revision, spec, config);
 	fill_learning(revision, spec, config);
 	if (revision->of_vport[i])
 		r = install_fill_rules(revision_tables(revision),

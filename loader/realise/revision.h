@@ -34,6 +34,7 @@ struct revision {
 	struct resolution resolution;
 	bool keeps_vports; /* that is the same outcome as in the active tables */
 	struct optional_boolean restricts_peers; /* caches evaluate_may_restrict() */
+	struct optional_boolean guards_owned;	 /* and owned_guests_need_guard() */
 
 	bool in_place;		    /* the active tables can be changed in place */
 	struct compiled *compiled;  /* the new tables; NULL without a policy, or if `in_place` */

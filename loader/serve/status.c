@@ -8,6 +8,7 @@
 #include "ops/status/proxmox_node.h"
 #include "common/base/clock.h"
 #include "loader/realise/look_alikes.h"
+#include "loader/serve/evadable_denials.h"
 #include "loader/serve/dfwd.h"
 #include "common/base/file.h"
 #include "loader/change/covered_vports.h"
@@ -230,6 +231,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.blocked_hosts = lockout_blocked_hosts(&d->editor, arena),
 		.overridden = vm_notices_overridden(d->instance.db, arena),
 		.look_alikes = look_alikes_list(realised, arena),
+		.evadable_denials = evadable_denials_list(realised, arena),
 		.missed = vm_notices_missed(d->instance.db, arena),
 		.without_address = list_without_address(d, arena),
 		.address_conflicts = addresses.conflicts,

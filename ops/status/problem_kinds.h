@@ -91,6 +91,9 @@
 	X(ADDRESS_UNGRANTED, "address-ungranted", false, \
 	  "if the rule means this VM, run `dfwctl vport set VPORT --ip +ADDRESS`; otherwise " \
 	  "`--forget ADDRESS`") \
+	X(DENIAL_EVADABLE, "denial-evadable", true, \
+	  "add the tag to `registered-tags` in datacenter.cfg of Proxmox VE, or give dfw-follow " \
+	  "addresses=all if you trust the guests' owners") \
 	X(NOT_LEARNING, "not-learning", false, \
 	  "run `dfwctl vport set VPORT --learn`; to keep it as it is, give it a profile with " \
 	  "`learn-addresses off`") \

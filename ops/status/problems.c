@@ -257,6 +257,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_SETTING_OVERRIDDEN, "%s", one->value);
 	list_for_each (one, &dfwd->look_alikes)
 		add_problem(about(at, one->key), PROBLEM_TAG_LOOK_ALIKE, "%s", one->value);
+	list_for_each (one, &dfwd->evadable_denials)
+		add_problem(at, PROBLEM_DENIAL_EVADABLE, "rule %s rests on %s", one->key,
+			    one->value);
 	list_for_each (one, &dfwd->missed)
 		add_problem(about(at, one->key), PROBLEM_SETTINGS_MISSED, "%s", one->value);
 	list_for_each (one, &dfwd->without_address)

@@ -152,6 +152,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	F(string_map, look_alikes, VIEWER,                                                         \
 	  "by vport or machine: a tag that only resembles one that the policy tests",              \
 	  .omit_empty = true)                                                                      \
+	F(string_map, evadable_denials, VIEWER,                                                    \
+	  "by rule: the value in it that the owner of a guest chooses", .omit_empty = true)        \
 	F(string_map, missed, VIEWER,                                                              \
 	  "by VM of any host: what it lacks of the settings of an earlier one with its id",        \
 	  .omit_empty = true)                                                                      \

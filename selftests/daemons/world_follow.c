@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 
 #include "common/base/arena.h"
+#include "policy/followed.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "ops/vports/hook_scripts.h"
-#include "policy/followed.h"
 #include "selftests/support/world/world.h"
 
 #define GUESTS 4
@@ -472,6 +472,23 @@ static bool sends_from(int n, uint8_t last_byte)
 	return device_passes(guests[n].tap, false, &frame);
 }
 
+static const char base_policy[] =
+	"default in drop\n"
+	"group p0 { tag port=7000 }\ngroup p1 { tag port=7001 }\ngroup p2 { tag "
+	"port=7002 }\n"
+	"r0: allow in to 0.0.0.0/0 service tcp 7000 applied-to p0\n"
+	"r1: allow in to 0.0.0.0/0 service tcp 7001 applied-to p1\n"
+	"r2: allow in to 0.0.0.0/0 service tcp 7002 applied-to p2\n";
+
+static bool applies_before_follower(const char *rules)
+{
+	on(0);
+	return writes(POLICY_FILE, text("profile router { guard-address off }\ntier own {\n%s\n}\n"
+					"include \"/dfw-follow/proxmox\"\n",
+					rules)) &&
+	       does("policy apply --force --wait 30 " POLICY_FILE);
+}
+
 static void test_zones(void)
 {
 	const char *apart = "{'networks': ['lab/v']}", *joined = "{'networks': ['default/lab:v']}";
@@ -558,6 +575,38 @@ static void test_address_claims(void)
 		CHECK(follows(1, "guest 103: ip 10.77.0.1 belongs to vport"));
 		CHECK(shares_first_address(1) && shares_first_address(2));
 		CHECK(!shares_first_address(3) && !shares_first_address(4));
+		leave_platform();
+	}
+	TEST("an owner cannot switch the checks off while the operator's rules select by tag")
+	{
+		begin_platform(PROXMOX);
+		put_file("user.cfg", "acl:1:/vms/101:eve@pve:PVEVMAdmin:\n");
+		for (int n = 1; n <= 2; n++) {
+			configure(n, 0, n, n);
+			start_guest(n);
+		}
+		CHECK(follows(0, "") && sends_from(1, 9));
+		CHECK(applies_before_follower("drop in from tag env=test service ssh"));
+		CHECK(sends_from(1, 1) && !sends_from(1, 9));
+		CHECK(sends_from(2, 9));
+	}
+	TEST("`status` fails until the tag of such a denial is registered")
+	{
+		CHECK(fails("status", 1, "denial-evadable*own/*rests on the tag env=test"));
+		put_file("datacenter.cfg", "registered-tags: env-test\n");
+		CHECK(follows(0, ""));
+		dfwctl("status");
+		CHECK(or_show(!has_words(printed, "denial-evadable"), "status"));
+		CHECK(!sends_from(1, 9));
+	}
+	TEST("an operator's profile ends that guard, and so does addresses=all")
+	{
+		CHECK(does("vport set 101 --profile router") && sends_from(1, 9));
+		CHECK(does("vport set 101 --profile=") && follows(0, "") && !sends_from(1, 8));
+		settings = "addresses=all";
+		CHECK(follows(0, "") && sends_from(1, 8));
+		CHECK(writes(POLICY_FILE, base_policy));
+		CHECK(does("policy apply --force --wait 30 " POLICY_FILE));
 		leave_platform();
 	}
 	TEST("with addresses=ipam, an owner neither chooses nor forges an address")
@@ -1371,13 +1420,7 @@ static void repeat(int times, bool (*holds)(void))
 int main(void)
 {
 	operators = NODES;
-	if (!say(make_cluster()) ||
-	    !enforces("default in drop\n"
-		      "group p0 { tag port=7000 }\ngroup p1 { tag port=7001 }\ngroup p2 { tag "
-		      "port=7002 }\n"
-		      "r0: allow in to 0.0.0.0/0 service tcp 7000 applied-to p0\n"
-		      "r1: allow in to 0.0.0.0/0 service tcp 7001 applied-to p1\n"
-		      "r2: allow in to 0.0.0.0/0 service tcp 7002 applied-to p2\n"))
+	if (!say(make_cluster()) || !enforces(base_policy))
 		host_fail("no cluster");
 	world_is_sleepy = true;
 	TEST("random files of Proxmox VE's guests are read as the twin reads them")

@@ -139,7 +139,7 @@ static void test_joining(void)
 {
 	TEST("every way of joining works after the CA has moved, and the founder is gone")
 	{
-		CHECK(does("cluster forget h0"));
+		CHECK(shows("cluster forget h0", "it has the CA's key*cluster rotate --ca"));
 		CHECK(rejoins(NULL, REUSABLE, "--name h2 --number 1"));
 		CHECK(rejoins("cluster invite h2 --out " INVITATION_FILE, INVITATION_FILE, ""));
 		CHECK(rejoins("cluster invite h2 --request " REQUEST " --out " INVITATION_FILE,
