@@ -133,18 +133,7 @@ static inline struct frame syn(struct side from, struct side to, bool v6, uint16
 
 static inline struct frame lease(const struct nic *nic, int address)
 {
-	const struct side server = dual_side(ROUTER), client = using(nic, address);
-	struct frame frame = frame_ip(&server, &client, false, IPPROTO_UDP);
-	uint8_t *bootp;
-
-	frame_udp(&frame, 67, 68, 0);
-	bootp = frame_add(&frame, NULL, 300);
-	memcpy(bootp, (uint8_t[]){2, 1, 6}, 3);
-	memcpy(bootp + 16, client.ip4, 4);
-	memcpy(bootp + 28, client.mac, 6);
-	memcpy(bootp + 236, (uint8_t[]){0x63, 0x82, 0x53, 0x63, 53, 1, 5, 255}, 8);
-	frame_done(&frame);
-	return frame;
+	return dhcp_frame(dual_side(ROUTER), using(nic, address), 5);
 }
 
 struct question {

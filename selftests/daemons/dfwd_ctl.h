@@ -220,6 +220,22 @@ static inline struct side dual_side(int number)
 	return side;
 }
 
+/* Builds a DHCP server's offer (2) or acknowledgement (5) of the client's IPv4 address. */
+static inline struct frame dhcp_frame(struct side server, struct side client, uint8_t message)
+{
+	struct frame frame = frame_ip(&server, &client, false, IPPROTO_UDP);
+	uint8_t *bootp;
+
+	frame_udp(&frame, 67, 68, 0);
+	bootp = frame_add(&frame, NULL, 300);
+	memcpy(bootp, (uint8_t[]){2, 1, 6}, 3);
+	memcpy(bootp + 16, client.ip4, 4);
+	memcpy(bootp + 28, client.mac, 6);
+	memcpy(bootp + 236, (uint8_t[]){0x63, 0x82, 0x53, 0x63, 53, 1, message, 255}, 8);
+	frame_done(&frame);
+	return frame;
+}
+
 /* The packets between a VM and a peer, which is dual_side(peer). */
 struct conversation {
 	int vm, peer;

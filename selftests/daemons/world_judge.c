@@ -119,9 +119,15 @@ static bool learns(int vm)
 	const struct side side = host_side(vm), all = {{255, 255, 255, 255, 255, 255}, {}, {}};
 	const uint8_t address[4] = {10, 77, 0, 33}, nobody[6] = {};
 	struct frame f = frame_ethernet(&side, &all, 0x0806);
+	struct side client = side;
+	struct frame lease;
 
 	frame_arp(&f, 1, side.mac, address, nobody, address);
+	/* A rule may name the address, so that it takes a lease. */
+	memcpy(client.ip4, address, sizeof(address));
+	lease = dhcp_frame(host_side(0), client, 5);
 	at_vm(vm);
+	CHECK(device_passes(host->taps[vm], true, &lease));
 	PATIENTLY ()
 		if (device_passes(host->taps[vm], false, &f))
 			break;

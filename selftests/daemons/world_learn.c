@@ -417,17 +417,7 @@ static void test_limits(void)
 /* A DHCP server sends vm1 an offer (2) or an acknowledgement (5). */
 static bool leases(int address, uint8_t message)
 {
-	const struct side server = dual_side(WIRE), client = using(1, address);
-	struct frame frame = frame_ip(&server, &client, false, IPPROTO_UDP);
-	uint8_t *bootp;
-
-	frame_udp(&frame, 67, 68, 0);
-	bootp = frame_add(&frame, NULL, 300);
-	memcpy(bootp, (uint8_t[]){2, 1, 6}, 3);
-	memcpy(bootp + 16, client.ip4, 4);
-	memcpy(bootp + 28, client.mac, 6);
-	memcpy(bootp + 236, (uint8_t[]){0x63, 0x82, 0x53, 0x63, 53, 1, message, 255}, 8);
-	return passes(1, true, frame);
+	return passes(1, true, dhcp_frame(dual_side(WIRE), using(1, address), message));
 }
 
 static void test_sources(void)
