@@ -216,6 +216,8 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	list_for_each (one, &result->covered)
 		print_error("warning: a block of %s cuts off vport %s at %s", one->block,
 			    one->vport, one->address);
+	if (result->ignored_by)
+		print_error("warning: %s", result->ignored_by);
 	if (result->still_covered)
 		print_error("warning: %s", result->still_covered);
 	if (given(call, "--follow"))

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "common/base/addr.h"
+#include "common/base/clock.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "loader/change/covered_vports.h"
 #include "common/base/log.h"
@@ -125,6 +126,42 @@ struct covered_vport_list covered_vports_now(const struct vport_editor *editor, 
 				search_vport(&search, vport_of_spec(editor->vports->list[i]->spec));
 	}
 	return search.found;
+}
+
+static void note_monitoring(struct arena *arena, struct string_list *names, uint64_t space,
+			    struct policy_vport vport)
+{
+	if (space == DFW_SPACE_ALL || vport_in_space(&vport, space))
+		*list_push(arena, names) = vport.name;
+}
+
+const char *covered_vports_monitoring(const struct vport_editor *editor, struct arena *arena,
+				      const char *group)
+{
+	const struct remote_vports *remote = &editor->realised->remote;
+	const uint64_t space = policy_members_space(group), now = monotonic_ns();
+	struct string_list names = {};
+	const char *more = "";
+
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		const struct vport *vport = editor->vports->list[i];
+
+		if (!vport->spec->arriving && dfw_vport_monitors(&vport->config, now))
+			note_monitoring(arena, &names, space, vport_of_spec(vport->spec));
+	}
+	for (size_t i = 0; i < remote->nr; i++)
+		if (remote->list[i]->liveness != LIVENESS_ENDED &&
+		    json_is_true(json_object_get(remote->list[i]->json, "monitoring")))
+			note_monitoring(arena, &names, space, remote->list[i]->vport);
+	if (!names.nr)
+		return NULL;
+	if (names.nr > NAMED_VPORTS_MAX)
+		more = arena_printf(arena, " and %zu more", names.nr - NAMED_VPORTS_MAX);
+	names.nr = MIN(names.nr, (size_t)NAMED_VPORTS_MAX);
+	return arena_printf(arena,
+			    "a block stops nothing at vports in monitor mode: %s%s; enforce or "
+			    "quarantine them if that matters",
+			    strings_joined(arena, &names, ", "), more);
 }
 
 int covered_vports_refuse(struct arena *arena, const char *group,

@@ -17,6 +17,10 @@ struct covered_vport_list covered_vports_after(const struct vport_editor *editor
 /* Lists the vports of this host's guests that a block covers now. */
 struct covered_vport_list covered_vports_now(const struct vport_editor *editor,
 					     struct arena *arena);
+/* Returns a sentence that names the cluster's vports at which the blocks in `group` stop nothing,
+ * since they are in monitor mode; or NULL. */
+const char *covered_vports_monitoring(const struct vport_editor *editor, struct arena *arena,
+				      const char *group);
 /* Returns -ENOLINK by fail(), with a text that names the vports. */
 int covered_vports_refuse(struct arena *arena, const char *group,
 			  const struct covered_vport_list *covered);

@@ -162,6 +162,8 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 		result->members += plan.joining.nr - plan.leaving.nr;
 	if (!arguments->dry_run && !arguments->if_present)
 		find_still_covered(&d->realised.members, arena, &plan.leaving, result);
+	if (plan.adds && policy_members_are_blocks(update->group))
+		result->ignored_by = covered_vports_monitoring(&d->editor, arena, update->group);
 	result->permanent = plan.permanent;
 	if (plan.adds)
 		result->added = SOME_I64(plan.joining.nr);

@@ -109,6 +109,9 @@ RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 	F(optional_string, still_covered, VIEWER,                                                  \
 	  "names a removed address that another member covers", .omit_empty = true)                \
 	F(optional_string, feed, VIEWER, "the feed that lists that member", .omit_empty = true)    \
+	F(optional_string, ignored_by, VIEWER,                                                     \
+	  "names the vports that a block does not stop, since they are in monitor mode",           \
+	  .omit_empty = true)                                                                      \
 	F(boolean, reason_lost, TENANT, "true: the reason is not stored", .omit_empty = true)      \
 	F(boolean, unsaved, TENANT, "true: it is enforced, but the disk has not taken it yet",     \
 	  .omit_empty = true)

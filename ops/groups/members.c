@@ -80,6 +80,7 @@ static void keep_highest(struct members_result *result, const struct members_res
 		result->still_covered = other->still_covered;
 		result->feed = other->feed;
 	}
+	result->ignored_by = string_or(result->ignored_by, other->ignored_by);
 	result->unsaved |= other->unsaved;
 	result->reason_lost |= other->reason_lost;
 }

@@ -504,6 +504,21 @@ static void test_quarantined_nic(const char *name, const char *profile)
 	}
 }
 
+static void test_block(void)
+{
+	TEST("`block` names the vports of all hosts that ignore it, since they only monitor")
+	{
+		CHECK(runs("block 203.0.113.1") && !has_words(printed, "monitor"));
+		CHECK(runs("vport set nic3 --mode monitor"));
+		CHECK(does_on(eve, "vport set nic7 --mode monitor"));
+		live(1000);
+		CHECK(runs("block 203.0.113.2"));
+		CHECK(or_show(has_words(printed, "stops nothing*monitor mode: nic3, nic7"),
+			      "block"));
+		CHECK(runs("unblock 203.0.113.2") && !has_words(printed, "monitor"));
+	}
+}
+
 int main(void)
 {
 	world_sends_frame = note_frame;
@@ -524,5 +539,6 @@ int main(void)
 	test_quarantined_nic("...also without guard-address", "guard-address off");
 	test_quarantined_nic("...and with `transparent on`", "guard-address off\ntransparent on");
 	test_later_rules();
+	test_block();
 	return cluster_end();
 }

@@ -22,12 +22,12 @@ const BLOCK_TIMES = [
 ];
 
 async function changeBlocks(operation, values, verb) {
-  const {missing} = await call(operation, {name: BLOCKED, ...values});
+  const {missing, ignored_by: ignoredBy} = await call(operation, {name: BLOCKED, ...values});
   const text = `${verb} ${values.members.join(', ')}`;
   if (missing?.length)
     throw new Error(`${text}, but not yet on ${missing.map(({host}) => host).join(', ')}.`);
   Object.assign(block, {address: '', reason: '', refused: null});
-  return `${text}.`;
+  return ignoredBy ? `${text}, but ${ignoredBy}.` : `${text}.`;
 }
 
 // A block that covers a VM or a host is refused with their names. Each refusal names its check,
