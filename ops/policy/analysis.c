@@ -4,6 +4,7 @@
 #include "ops/policy/analysis.h"
 #include "libdfw/model/policy/zones.h"
 #include "policy/analyse/diff.h"
+#include "policy/analyse/fixed_tables.h"
 #include "policy/language/build.h"
 #include "policy/language/text_write.h"
 
@@ -257,7 +258,7 @@ struct analysis_job {
 	struct policy_diff_result *diff;
 	struct policy_lint_result *lint;
 	struct assertion_result_list *test;
-	struct matrix_cell_list *matrix;
+	struct matrix_result *matrix;
 	struct packet_queries *packets;
 };
 
@@ -280,10 +281,8 @@ static int analyse_in_this_process(const struct analysis_job *job, struct arena 
 	struct analysis *analysis = job->analysis;
 
 	for (int side = first_side(job); side < SIDES; side++) {
-		const struct compile_input *input = &analysis->inputs[side];
-		const int r = policy_admit((struct policy *)input->policy, input->vports,
-					   input->nr_vports, input->members, input->nr_members,
-					   NULL, &analysis->compiled[side], &analysis->errors);
+		const int r = fixed_tables_compile(&analysis->inputs[side],
+						   &analysis->compiled[side], &analysis->errors);
 
 		if (r < 0)
 			return r;
@@ -380,17 +379,10 @@ static void code_analysis_request(struct codec *codec, void *data)
 
 /* The parent uses the zones as indices, so it checks them. */
 static void code_matrix(struct codec *codec, const struct matrix_question *question,
-			struct matrix_cell_list *cells)
+			struct matrix_result *result)
 {
-	const size_t nr_zones = question->nr_zones;
-
-	codec_record(codec, &type_matrix_cell_list, cells);
-	codec_require(codec, question->is_sparse || cells->nr == nr_zones * nr_zones);
-	codec_require(codec, cells->nr > 0);
-	list_for_each (cell, cells) {
-		codec_require(codec, cell->from < nr_zones);
-		codec_require(codec, cell->to < nr_zones || cell->to == MATRIX_OTHER_ZONES);
-	}
+	codec_record(codec, &type_matrix_result, result);
+	codec_require(codec, matrix_result_is_valid(result, question->nr_zones));
 }
 
 static void code_analysis_reply(struct codec *codec, void *data)
@@ -457,9 +449,9 @@ int analysis_lint(struct analysis *analysis, struct arena *arena, struct policy_
 	return run_analysis(&(struct analysis_job){analysis, .lint = result}, arena);
 }
 
-int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_cell_list *cells)
+int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_result *result)
 {
-	const int r = run_analysis(&(struct analysis_job){analysis, .matrix = cells}, arena);
+	const int r = run_analysis(&(struct analysis_job){analysis, .matrix = result}, arena);
 
 	sandbox_release(TAKE_PTR(analysis->sandbox));
 	return r;

@@ -51,7 +51,7 @@ int analysis_lint(struct analysis *analysis, struct arena *arena,
 int analysis_test(struct analysis *analysis, struct arena *arena,
 		  struct assertion_result_list *results);
 /* Fills the reachability matrix. Returns as analysis_diff(). */
-int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_cell_list *cells);
+int analysis_matrix(struct analysis *analysis, struct arena *arena, struct matrix_result *result);
 /* Finds the rules of the variants that decide these packets. Returns as analysis_diff(). */
 int analysis_decide(struct analysis *analysis, struct arena *arena, struct packet_queries *queries);
 

@@ -8,8 +8,11 @@
 #include "ops/policy/analysis.h"
 #include "policy/compile/vport_bitmaps.h"
 
-#define MAX_ZONES 2000
-#define MAX_KEYS  64
+#define MAX_NAMED_ZONES 2000
+#define MAX_KEYS	64
+/* Beyond so many repeated cells, zones share rows: on a page or in the console, and else. */
+#define MAX_REPEATED_SHOWN 20000
+#define MAX_REPEATED	   200000
 
 ENUM_DEFINE(exposure, [EXPOSURE_UNPROTECTED] = "unprotected",
 	    [EXPOSURE_UNCONFIRMED] = "unconfirmed", [EXPOSURE_MONITORED] = "monitored",
@@ -118,10 +121,8 @@ static int number_zones(struct reporting *work)
 
 	list_sort(&work->vports, compare_by_zone);
 	list_for_each (own, &work->vports) {
-		if (zones->nr >= MAX_ZONES)
-			zones->items[zones->nr - 1].name = "(others)";
-		else if (zones->nr == nr_outside ||
-			 !streq(zones->items[zones->nr - 1].name, own->zone_name))
+		if (zones->nr == nr_outside ||
+		    !streq(zones->items[zones->nr - 1].name, own->zone_name))
 			*list_push(arena, zones) = (struct report_zone){
 				arena_strdup(arena, own->zone_name),
 				.kind = by_vport ? END_KIND_VPORT : END_KIND_TAG};
@@ -226,7 +227,7 @@ static void find_vports_without_rules(struct reporting *work)
 
 /* Asks for the report's zones under the policy of `inputs`. */
 static int prove_cells(struct reporting *work, struct proof_inputs *inputs,
-		       struct matrix_cell_list *cells)
+		       struct matrix_result *matrix)
 {
 	const struct compile_input *input = &inputs->analysis.variants.items[0];
 	struct matrix_question *question = &inputs->analysis.question;
@@ -234,7 +235,6 @@ static int prove_cells(struct reporting *work, struct proof_inputs *inputs,
 
 	*question = work->inputs.analysis.question;
 	question->nr_zones = (uint32_t)work->report->zones.nr;
-	question->is_sparse = work->arguments->brief || question->nr_zones > REPORT_WHOLE_ZONES;
 	question->zones = (struct u32_list){};
 	for (size_t i = 0; i < input->nr_vports; i++) {
 		const struct reported_vport *own = NULL;
@@ -243,7 +243,7 @@ static int prove_cells(struct reporting *work, struct proof_inputs *inputs,
 			own = hash_table_find_name(&work->by_name, input->vports[i].name);
 		*list_push(work->arena, &question->zones) = own ? own->zone : ZONE_OUTSIDE;
 	}
-	r = analysis_matrix(&inputs->analysis, work->arena, cells);
+	r = analysis_matrix(&inputs->analysis, work->arena, matrix);
 	if (r < 0)
 		return analysis_report_errors(work->context, r, &inputs->analysis.errors);
 	return 0;
@@ -307,8 +307,8 @@ int reporting_begin(struct reporting *work)
 	if (arguments->policy.generation || (arguments->vports && !arguments->policy.bundle))
 		return fail_invalid(
 			"report: give a policy file, with or without --vports, or neither");
-	if (arguments->only.nr > MAX_ZONES)
-		return fail_invalid("report: at most %d zones can be named", MAX_ZONES);
+	if (arguments->only.nr > MAX_NAMED_ZONES)
+		return fail_invalid("report: at most %d zones can be named", MAX_NAMED_ZONES);
 	work->report->time = time(NULL);
 	work->report->of_tenant = work->context->view != NULL;
 	if (arguments->policy.bundle)
@@ -330,9 +330,9 @@ int reporting_finish(struct reporting *work)
 		return r;
 	count_zone_vms(work);
 	reporting_judge_settings(work);
-	r = prove_cells(work, &work->inputs, &work->cells);
+	r = prove_cells(work, &work->inputs, &work->matrix);
 	if (r == 0 && work->active.analysis.variants.nr)
-		r = prove_cells(work, &work->active, &work->active_cells);
+		r = prove_cells(work, &work->active, &work->active_matrix);
 	if (r == 0)
 		r = reporting_judge_attempts(work);
 	if (r < 0)
@@ -357,6 +357,7 @@ static int make_report(const struct dfw_context *context, struct arena *arena,
 	if (arguments->brief && arguments->page)
 		return fail_invalid("report: a page cannot be brief");
 	whole.each = NULL;
+	work.max_repeated = arguments->brief || arguments->page ? MAX_REPEATED_SHOWN : MAX_REPEATED;
 	r = reporting_begin(&work);
 	if (r == 0)
 		r = reporting_finish(&work);

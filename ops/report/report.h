@@ -56,8 +56,10 @@ RECORD_DECLARE(report_service, REPORT_SERVICE_FIELDS);
 RECORD_DECLARE(cell_change, CELL_CHANGE_FIELDS);
 
 #define REPORT_CELL_FIELDS(F)                                                                    \
-	F(string, from, TENANT, "the zone that begins the flows")                                \
+	F(string, from, TENANT, "the zone that begins the flows, or a row that zones share")     \
 	F(optional_string, to, TENANT, "the other zone; null: each that this row does not list") \
+	F(optional_string, like, TENANT,                                                         \
+	  "only without `to`: these cells are those of this shared row", .omit_empty = true)     \
 	F(cell_state, state, TENANT,                                                             \
 	  "open, closed or unproven; empty: no vport lies between them")                         \
 	F(report_service_list, services, TENANT, "what the rules open for at least one pair")    \

@@ -3,7 +3,6 @@
  * Also sums up the denied attempts, and tells what a draft changes. */
 #include <netinet/in.h>
 
-#include "common/base/sorted.h"
 #include "libdfw/pins/view.h"
 #include "ops/flows/naming.h"
 #include "ops/report/reporting.h"
@@ -317,41 +316,6 @@ static struct cell_change *change_of_cell(struct arena *arena, const struct matr
 	return arena_copy(arena, &change, sizeof(change));
 }
 
-/* Returns the row's cell in this column. `at` is its first cell that is not before the column. */
-static struct matrix_cell cell_in_column(const struct matrix_cell_list *cells, size_t at,
-					 uint32_t to)
-{
-	struct matrix_cell cell;
-
-	if (cells->items[at].to != to)
-		while (at + 1 < cells->nr && cells->items[at].to != MATRIX_OTHER_ZONES)
-			at++;
-	cell = cells->items[at];
-	cell.to = to;
-	return cell;
-}
-
-/* Lists further cells in two matrices, until both list the same. */
-static void align_cells(struct arena *arena, struct matrix_cell_list *one,
-			struct matrix_cell_list *other)
-{
-	struct matrix_cell_list of_one = {}, of_other = {};
-	size_t i = 0, k = 0;
-
-	while (i < one->nr && k < other->nr) {
-		const uint32_t to = MIN(one->items[i].to, other->items[k].to);
-
-		*list_push(arena, &of_one) = cell_in_column(one, i, to);
-		*list_push(arena, &of_other) = cell_in_column(other, k, to);
-		if (one->items[i].to == to)
-			i++;
-		if (other->items[k].to == to)
-			k++;
-	}
-	*one = of_one;
-	*other = of_other;
-}
-
 /* ---- Denied attempts ------------------------------------------------------------------------- */
 
 static void add_denial(struct reporting *work, const struct report_traffic *traffic)
@@ -383,54 +347,6 @@ static void add_denial(struct reporting *work, const struct report_traffic *traf
 
 /* ---- Cells ----------------------------------------------------------------------------------- */
 
-static int compare_zone_traffic(const void *a, const void *b)
-{
-	const struct zone_traffic *left = a, *right = b;
-
-	if (left->from != right->from)
-		return COMPARE(left->from, right->from);
-	if (left->to != right->to)
-		return COMPARE(left->to, right->to);
-	return COMPARE((uintptr_t)left->row, (uintptr_t)right->row);
-}
-
-/* Returns the sorted traffic between two zones. MATRIX_OTHER_ZONES as `to` gives the whole row. */
-static struct report_traffic traffic_between(const struct report_traffic *all, uint32_t from,
-					     uint32_t to)
-{
-	const bool is_row = to == MATRIX_OTHER_ZONES;
-	const struct zone_traffic first = {from, .to = is_row ? 0 : to};
-	const size_t at =
-		LOWER_BOUND(i, 0, all->nr, compare_zone_traffic(&all->items[i], &first) < 0);
-	struct report_traffic part = {.is_whole = all->is_whole};
-
-	for (size_t i = at; i < all->nr && all->items[i].from == from && all->items[i].to <= to;
-	     i++) {
-		part.items = &all->items[at];
-		part.nr++;
-	}
-	return part;
-}
-
-/* Lists the cells that have traffic, so that a row's most common cell has none. */
-static struct matrix_cell_list cells_with_traffic(struct reporting *work)
-{
-	struct matrix_cell_list cells = {};
-
-	for (uint32_t from = 0; from < work->report->zones.nr; from++) {
-		const struct report_traffic row =
-			traffic_between(&work->traffic, from, MATRIX_OTHER_ZONES);
-
-		list_for_each (one, &row)
-			if (one == row.items || one[-1].to != one->to)
-				*list_push(work->arena, &cells) =
-					(struct matrix_cell){from, .to = one->to};
-		*list_push(work->arena, &cells) =
-			(struct matrix_cell){from, .to = MATRIX_OTHER_ZONES};
-	}
-	return cells;
-}
-
 static void cell_writer_free(struct cell_writer *writer)
 {
 	naming_close(&writer->naming);
@@ -456,7 +372,22 @@ static struct report_traffic traffic_of_cell(const struct reporting *work,
 {
 	if (cell->to == MATRIX_OTHER_ZONES)
 		return (struct report_traffic){.is_whole = work->traffic.is_whole};
-	return traffic_between(&work->traffic, cell->from, cell->to);
+	return reporting_traffic_between(work, cell->from, cell->to);
+}
+
+static const char *name_of_row(const struct reporting *work, uint32_t row)
+{
+	const struct report_zone_list *zones = &work->report->zones;
+
+	if (row < zones->nr)
+		return zones->items[row].name;
+	return arena_printf(work->arena, "(shared row %zu)", row - zones->nr + 1);
+}
+
+static bool refers_to_shared_row(const struct reporting *work, const struct matrix_cell *cell)
+{
+	return cell->to == MATRIX_OTHER_ZONES && cell->from < work->like.nr &&
+	       work->like.items[cell->from] != cell->from;
 }
 
 static void describe_cell(struct cell_writer *writer, size_t index)
@@ -466,7 +397,7 @@ static void describe_cell(struct cell_writer *writer, size_t index)
 	const struct report_zone *zones = work->report->zones.items;
 	const struct report_traffic traffic = traffic_of_cell(work, cell);
 	struct report_cell described = {
-		.from = zones[cell->from].name,
+		.from = name_of_row(work, cell->from),
 		.to = cell->to == MATRIX_OTHER_ZONES ? NULL : zones[cell->to].name,
 		.state = cell->state,
 		.services = describe_openings(writer, &cell->open, &traffic),
@@ -474,7 +405,9 @@ static void describe_cell(struct cell_writer *writer, size_t index)
 		.possible = describe_openings(writer, &cell->possible, &(struct report_traffic){}),
 	};
 
-	if (work->active_cells.nr)
+	if (refers_to_shared_row(work, cell))
+		described.like = name_of_row(work, work->like.items[cell->from]);
+	else if (work->active_cells.nr)
 		described.draft =
 			change_of_cell(work->arena, &work->active_cells.items[index], cell);
 	*list_push(work->arena, &work->report->cells) = described;
@@ -487,14 +420,7 @@ void reporting_describe_cells(struct reporting *work)
 	_cleanup_writer_ struct cell_writer writer = {};
 
 	cell_writer_init(&writer, work);
-	list_sort(&work->traffic, compare_zone_traffic);
-	if (work->inputs.analysis.question.is_sparse) {
-		struct matrix_cell_list used = cells_with_traffic(work);
-
-		align_cells(work->arena, &work->cells, &used);
-	}
-	if (work->active_cells.nr)
-		align_cells(work->arena, &work->cells, &work->active_cells);
+	reporting_list_cells(work);
 	for (size_t i = 0; i < work->cells.nr; i++)
 		describe_cell(&writer, i);
 }

@@ -124,18 +124,74 @@ static void end_table(const struct page *page)
 
 /* ---- The summary ----------------------------------------------------------------------------- */
 
-static size_t count_cells(const struct segmentation_report *report, enum cell_state state)
-{
-	size_t nr = 0, nr_in_row = 0;
+/* One row of the report's cells. */
+struct page_row {
+	struct hash_table by_column;
+	const struct report_cell *rest; /* the cell for all other columns, or NULL */
+	size_t nr_in_state[CELL_EMPTY + 1];
+};
 
-	list_for_each (cell, &report->cells) {
-		if (cell->state == state)
-			nr += cell->to ? 1 : report->zones.nr - nr_in_row;
-		nr_in_row++;
-		if (!cell->to)
-			nr_in_row = 0;
+static void count_listed(struct page_row *row, const struct report_cell *cell, size_t nr_zones)
+{
+	if (cell->to)
+		row->nr_in_state[cell->state]++;
+	else if (!cell->like)
+		row->nr_in_state[cell->state] += nr_zones - row->by_column.nr;
+}
+
+static struct hash_table index_rows(const struct page *page)
+{
+	struct hash_table rows = {};
+
+	list_for_each (cell, &page->report->cells) {
+		struct page_row *row = hash_table_find_name(&rows, cell->from);
+
+		if (!row)
+			row = hash_table_add_name(page->arena, &rows, cell->from,
+						  arena_new(page->arena, struct page_row, 1));
+		if (cell->to)
+			hash_table_add_name(page->arena, &row->by_column, cell->to, cell);
+		else
+			row->rest = cell;
+		count_listed(row, cell, page->report->zones.nr);
 	}
-	return nr;
+	return rows;
+}
+
+/* Returns the row that this one shares, or NULL. */
+static const struct page_row *shared_row(const struct hash_table *rows, const struct page_row *row)
+{
+	if (!row || !row->rest || !row->rest->like)
+		return NULL;
+	return hash_table_find_name(rows, row->rest->like);
+}
+
+/* Counts the cells between zones by their state. */
+static void count_cells(const struct page *page, size_t nr_in_state[CELL_EMPTY + 1])
+{
+	const struct hash_table rows = index_rows(page);
+
+	list_for_each (zone, &page->report->zones) {
+		const struct page_row *row = hash_table_find_name(&rows, zone->name);
+		const struct page_row *shared = shared_row(&rows, row);
+
+		for (size_t state = 0; row && state <= CELL_EMPTY; state++) {
+			nr_in_state[state] += row->nr_in_state[state];
+			if (shared)
+				nr_in_state[state] += shared->nr_in_state[state];
+		}
+	}
+	/* A zone's own cell replaces that of its shared row. */
+	list_for_each (cell, &page->report->cells) {
+		const struct page_row *shared =
+			shared_row(&rows, hash_table_find_name(&rows, cell->from));
+		const struct report_cell *replaced;
+
+		if (!shared || !cell->to)
+			continue;
+		replaced = hash_table_find_name(&shared->by_column, cell->to);
+		nr_in_state[replaced ? replaced->state : shared->rest->state]--;
+	}
 }
 
 /* The tone shows only if the number is not 0. */
@@ -161,15 +217,16 @@ static size_t count_findings(const struct page *page)
 static void write_totals(const struct page *page)
 {
 	const struct segmentation_report *report = page->report;
-	size_t nr_held = 0;
+	size_t nr_held = 0, nr_cells[CELL_EMPTY + 1] = {};
 
+	count_cells(page, nr_cells);
 	list_for_each (result, &report->assertions)
 		if (result->outcome == ASSERTION_HOLDS)
 			nr_held++;
 	html(page, "<div class=totals>");
-	write_total(page, "matrix", count_cells(report, CELL_CLOSED), "good", "paths closed");
-	write_total(page, "paths", count_cells(report, CELL_OPEN), "open", "paths open");
-	write_total(page, "paths", count_cells(report, CELL_UNPROVEN), "warn", "paths unproven");
+	write_total(page, "matrix", nr_cells[CELL_CLOSED], "good", "paths closed");
+	write_total(page, "paths", nr_cells[CELL_OPEN], "open", "paths open");
+	write_total(page, "paths", nr_cells[CELL_UNPROVEN], "warn", "paths unproven");
 	if (report->assertions.nr)
 		html(page, "<a href=\"#assertions\" class=%s><b>%zu of %zu</b>assertions hold</a>",
 		     nr_held == report->assertions.nr ? "good" : "bad", nr_held,
@@ -426,6 +483,10 @@ static struct page_path describe_path(struct page page, size_t index)
 	if (cell->doubt) {
 		begin_path_line(&page, &path);
 		write_doubt(&page, cell);
+	}
+	if (cell->like) {
+		begin_path_line(&page, &path);
+		html(&page, "<td colspan=3>as for <b>%s</b> below</td>", cell->like);
 	}
 	if (cell->state == CELL_CLOSED) {
 		begin_path_line(&page, &path);

@@ -42,8 +42,13 @@ struct reporting {
 	struct hash_table by_name, by_label;
 	bool reads_each_vport; /* the flow log is not summed by zones */
 	struct report_traffic traffic;
-	struct matrix_cell_list cells; /* the prover's answer, in the order of report->cells */
+	struct matrix_result matrix;
+	struct matrix_result active_matrix; /* only beside a draft */
+	size_t max_repeated; /* beyond so many cells, zones share rows; 0: they never do */
+	/* The cells in the order of report->cells. The rows that zones share follow theirs. */
+	struct matrix_cell_list cells;
 	struct matrix_cell_list active_cells; /* beside a draft: the same cells without it */
+	struct u32_list like;		      /* by zone: the row that it shares, or its own */
 };
 
 /* Returns the policy that the report is about. */
@@ -87,6 +92,14 @@ struct u32_list reporting_zones_outside(const struct reporting *work,
 
 /* Sets `is_denied` and `is_intended` of work->traffic. Returns as dfw_run(). */
 int reporting_judge_attempts(struct reporting *work);
+
+/* ---- report_layout.c ------------------------------------------------------------------------- */
+
+/* Sorts work->traffic, and lists the cells that the report describes. */
+void reporting_list_cells(struct reporting *work);
+/* Returns the sorted traffic between two zones. MATRIX_OTHER_ZONES as `to` gives the whole row. */
+struct report_traffic reporting_traffic_between(const struct reporting *work, uint32_t from,
+						uint32_t to);
 
 /* ---- report_cells.c -------------------------------------------------------------------------- */
 

@@ -2,6 +2,7 @@
 /* Compiles each variant of a policy, and looks up the packets at the vports that it decides. */
 #include "ops/suggest/decide.h"
 
+#include "policy/analyse/fixed_tables.h"
 #include "policy/analyse/lookup.h"
 #include "policy/analyse/regions.h"
 
@@ -85,8 +86,7 @@ static int decide_in_variant(const struct compile_input *input, struct arena *ar
 	const struct compiled_vport **by_index =
 		arena_new(arena, const struct compiled_vport *, input->nr_vports + 1);
 	struct compiled *compiled = NULL;
-	const int r = policy_admit((struct policy *)input->policy, input->vports, input->nr_vports,
-				   input->members, input->nr_members, NULL, &compiled, errors);
+	const int r = fixed_tables_compile(input, &compiled, errors);
 
 	if (r < 0)
 		return r;

@@ -22,12 +22,7 @@
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
-/* The input for building one dimension: its equivalence classes, and which of them to include. */
-struct box_source {
-	const struct joint_classes *classes;
-	const bool *wanted; /* indexed by equivalence class */
-	enum dfw_dimension dimension;
-};
+#define MAX_NAMED_ROWS 65536
 
 /* Identifies a row by its compiled rule bitmaps in both rule sets. Equal bitmaps are stored once,
  * so it is enough to compare references. */
@@ -68,6 +63,21 @@ void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension 
 	read_row(ruleset, &ref, bits);
 }
 
+bool ruleset_row_has(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
+		     uint32_t class, uint32_t slot)
+{
+	const struct dfw_row_ref ref = ruleset_row_ref(ruleset, dimension, class);
+	const uint32_t n = slot / DFW_CHUNK_RULES, shift = ruleset->header.span_shift;
+	const struct dfw_row_chunk *chunk;
+
+	if (row_has_every_rule(&ref))
+		return true;
+	if (!(dfw_row_spans(&ref) >> (n >> shift) & 1))
+		return false;
+	chunk = &ruleset->chunks[dfw_row_chunk_index(&ref, shift, n)];
+	return chunk->words[slot % DFW_CHUNK_RULES / 64] >> slot % 64 & 1;
+}
+
 /* Reads the rule bitmap of an address class and those of its host names. Only a rule with `fqdn`
  * can match by name. */
 static void read_rows(const struct boxes *boxes, size_t which, const struct dfw_row_ref *refs,
@@ -83,35 +93,122 @@ static void read_rows(const struct boxes *boxes, size_t which, const struct dfw_
 
 struct row_keys {
 	LIST_OF(struct row_key);
+	struct hash_table known;
 };
 
-/* Merges the classes that have equal rule bitmaps into one row of the dimension. */
-static void find_rows(struct boxes *boxes, const struct box_source *source,
-		      struct box_dimension *dimension, struct row_keys *keys)
+/* Returns the number of the row with this key, which is added if it is new. */
+static uint32_t number_row(struct boxes *boxes, struct row_keys *keys, const struct row_key *key)
 {
-	struct hash_table known = {0};
+	const struct dfw_row_ref short_key[2] = {key->refs[0][0], key->refs[1][0]};
+	const bool has_names = boxes->names[0] || boxes->names[1];
+	uint32_t row;
+	bool is_new;
 
-	dimension->row_of = arena_new(&boxes->arena, uint32_t, source->classes->nr + 1);
-	for (size_t class = 0; class < source->classes->nr; class ++) {
-		const struct joint_class *joint = &source->classes->items[class];
-		struct row_key key = {};
+	if (has_names)
+		is_new = hash_table_number(&boxes->scratch, &keys->known, key, sizeof(*key), &row);
+	else
+		is_new = hash_table_number(&boxes->scratch, &keys->known, short_key,
+					   sizeof(short_key), &row);
+	if (is_new)
+		*list_push(&boxes->scratch, keys) = *key;
+	return row;
+}
 
-		dimension->row_of[class] = REGION_NONE;
-		if (!source->wanted[class])
-			continue;
-		for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
-			key.refs[i][0] = ruleset_row_ref(boxes->rulesets[i], source->dimension,
-							 joint->classes[i]);
-			for (size_t k = 0;
-			     k < REGION_NAMES && joint->names[i][k] && boxes->names[i]; k++)
-				key.refs[i][1 + k] = ruleset_row_ref(
-					boxes->rulesets[i], source->dimension, joint->names[i][k]);
-		}
-		if (hash_table_number(&boxes->scratch, &known, &key, sizeof(key),
-				      &dimension->row_of[class]))
-			*list_push(&boxes->scratch, keys) = key;
+static struct row_key key_of_class(const struct boxes *boxes, const struct joint_class *joint,
+				   enum dfw_dimension dimension)
+{
+	struct row_key key = {};
+
+	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++) {
+		key.refs[i][0] = ruleset_row_ref(boxes->rulesets[i], dimension, joint->classes[i]);
+		for (size_t k = 0; k < REGION_NAMES && joint->names[i][k] && boxes->names[i]; k++)
+			key.refs[i][1 + k] =
+				ruleset_row_ref(boxes->rulesets[i], dimension, joint->names[i][k]);
 	}
-	dimension->nr_rows = (uint32_t)keys->nr;
+	return key;
+}
+
+static const struct joint_class *joint_classes_of(const struct regions *regions,
+						  enum dfw_dimension dimension)
+{
+	if (dimension < DFW_DIM_L4)
+		return regions->address_classes.items;
+	return regions->value_classes.items;
+}
+
+/* Merges the classes that have equal rule bitmaps into one row. `rulesets` has one for each slot of
+ * the subset. */
+static struct box_classes find_rows(struct boxes *boxes, const struct class_subset *subset,
+				    const struct compiled_ruleset *const *rulesets,
+				    enum dfw_dimension dimension, struct row_keys *keys)
+{
+	const struct joint_class *joint = joint_classes_of(boxes->regions, dimension);
+	struct box_classes classes = {
+		.subset = subset,
+		.split = class_index_split(&boxes->arena, subset->index, rulesets, dimension)};
+
+	classes.items = class_split_items(&boxes->arena, &classes.split);
+	classes.rows = arena_new(&boxes->arena, uint32_t, classes.items.nr);
+	for (size_t i = 0; i < classes.items.nr; i++) {
+		const uint32_t class = subset->members.items[classes.items.items[i]];
+		const struct row_key key = key_of_class(boxes, &joint[class], dimension);
+
+		classes.rows[i] = number_row(boxes, keys, &key);
+	}
+	return classes;
+}
+
+uint32_t box_row_of(const struct box_classes *classes, uint32_t class)
+{
+	uint32_t item = CLASS_INDEX_NONE;
+
+	if (classes->subset)
+		item = numbers_find(&classes->subset->members, class);
+	if (item == CLASS_INDEX_NONE)
+		return REGION_NONE;
+	item = class_split_find(&classes->split, item);
+	return classes->rows[numbers_find(&classes->items, item)];
+}
+
+/* A name may resolve to any address, and a rule for that address may come before or after a rule
+ * for the name. So each row of names is combined with each row of addresses. */
+static void find_named_rows(struct boxes *boxes, struct row_keys *keys)
+{
+	const struct compiled_ruleset *rulesets[2 * REGION_NAMES];
+	const uint32_t nr_addresses = (uint32_t)keys->nr;
+	struct u32_list rows = {};
+	size_t nr_alone;
+
+	for (size_t slot = 0; slot < ARRAY_SIZE(rulesets); slot++)
+		rulesets[slot] = boxes->rulesets[slot / REGION_NAMES];
+	boxes->named = find_rows(boxes, &boxes->regions->names, rulesets, DFW_DIM_REMOTE, keys);
+	boxes->nr_address_rows = nr_addresses;
+	nr_alone = keys->nr;
+	for (size_t name = nr_addresses; name < nr_alone; name++) {
+		struct row_key key = keys->items[name];
+
+		boxes->cut = rows.nr > MAX_NAMED_ROWS;
+		if (boxes->cut)
+			break;
+		for (uint32_t address = 0; address < nr_addresses; address++) {
+			key.refs[0][0] = keys->items[address].refs[0][0];
+			key.refs[1][0] = keys->items[address].refs[1][0];
+			*list_push(&boxes->arena, &rows) = number_row(boxes, keys, &key);
+		}
+	}
+	boxes->named_rows = rows;
+}
+
+uint32_t boxes_named_row(const struct boxes *boxes, uint32_t name_row, uint32_t address_row)
+{
+	const size_t nr_addresses = boxes->nr_address_rows;
+	size_t at;
+
+	/* No rule has that name. */
+	if (name_row < nr_addresses)
+		return address_row;
+	at = (name_row - nr_addresses) * nr_addresses + address_row;
+	return at < boxes->named_rows.nr ? boxes->named_rows.items[at] : REGION_NONE;
 }
 
 /* ---- Columns --------------------------------------------------------------------------------- */
@@ -226,12 +323,15 @@ static void index_columns(struct boxes *boxes, const uint64_t *columns,
 	boxes->max_columns = MAX(boxes->max_columns, dimension->nr_columns);
 }
 
-static void build_box_dimension(struct boxes *boxes, const struct box_source *source,
-				struct box_dimension *dimension)
+static void build_box_dimension(struct boxes *boxes, const struct class_subset *subset,
+				enum dfw_dimension source, struct box_dimension *dimension)
 {
 	struct row_keys keys = {};
 
-	find_rows(boxes, source, dimension, &keys);
+	dimension->classes = find_rows(boxes, subset, boxes->rulesets, source, &keys);
+	if (source == DFW_DIM_REMOTE && (boxes->names[0] || boxes->names[1]))
+		find_named_rows(boxes, &keys);
+	dimension->nr_rows = (uint32_t)keys.nr;
 	index_columns(boxes, read_columns(boxes, &keys), dimension);
 	arena_free(&boxes->scratch);
 }
@@ -272,47 +372,20 @@ static void build_rests(struct boxes *boxes, struct box_dimension *dimension,
 	arena_free(&boxes->scratch);
 }
 
-/* ---- Services -------------------------------------------------------------------------------- */
-
-/* Builds a level for ports, protocols or header fields. `low` and `high` give its range of indices
- * in the datapath's table l4_classes. */
-static void build_box_values(struct boxes *boxes, enum dfw_dimension source, uint32_t low,
-			     uint32_t high, struct box_dimension *dimension)
-{
-	const struct regions *regions = boxes->regions;
-	bool *wanted = arena_new(&boxes->scratch, bool, regions->value_classes.nr + 1);
-
-	for (size_t i = 0; i < regions->values.nr; i++)
-		if (regions->values.items[i].low >= low && regions->values.items[i].high <= high)
-			wanted[regions->values.items[i].class] = true;
-	build_box_dimension(boxes, &(struct box_source){&regions->value_classes, wanted, source},
-			    dimension);
-}
-
 static void build_box_protocol(struct boxes *boxes, enum box_protocol protocol)
 {
-	const struct value_protocol *values = &value_protocols[protocol];
-	uint32_t high = protocol == BOX_PORTLESS ? DFW_L4_SOURCE_TCP - 1 : values->high;
-	const struct joint_classes no_port = {.items = &(struct joint_class){}, .nr = 1};
+	struct box_dimension *services = &boxes->services[protocol];
 	struct box_dimension *sources = &boxes->sources[protocol];
 
-	build_box_values(boxes, DFW_DIM_L4, values->low, high, &boxes->services[protocol]);
-	if (values->source_low)
-		build_box_values(boxes, DFW_DIM_SOURCE_PORT, values->source_low,
-				 values->source_low + 65535, sources);
-	else
-		build_box_dimension(
-			boxes, &(struct box_source){&no_port, &(bool){true}, DFW_DIM_SOURCE_PORT},
-			sources);
+	build_box_dimension(boxes, &boxes->regions->services[protocol], DFW_DIM_L4, services);
+	build_box_dimension(boxes, &boxes->regions->sources[protocol], DFW_DIM_SOURCE_PORT,
+			    sources);
 	build_rests(boxes, sources, &boxes->remote);
-	build_rests(boxes, &boxes->services[protocol], sources);
+	build_rests(boxes, services, sources);
 }
 
 static void build_remote(struct boxes *boxes)
 {
-	const struct joint_classes *classes = &boxes->regions->address_classes;
-	bool *wanted = arena_new(&boxes->scratch, bool, classes->nr + 1);
-
 	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++)
 		for (uint32_t k = 0, nr = boxes->rulesets[i]->header.nr_rules; k < nr; k++) {
 			if (!(boxes->rulesets[i]->rules[k].flags & DFW_RULE_NAMES))
@@ -322,14 +395,7 @@ static void build_remote(struct boxes *boxes)
 							      (nr / 64 + 1) * sizeof(uint64_t));
 			boxes->names[i][k / 64] |= 1ULL << k % 64;
 		}
-	for (size_t i = 0; i < classes->nr; i++) {
-		if (i < boxes->regions->first_named)
-			wanted[i] = classes->items[i].size != 0;
-		else
-			wanted[i] = boxes->names[0] || boxes->names[1];
-	}
-	build_box_dimension(boxes, &(struct box_source){classes, wanted, DFW_DIM_REMOTE},
-			    &boxes->remote);
+	build_box_dimension(boxes, &boxes->regions->every_address, DFW_DIM_REMOTE, &boxes->remote);
 }
 
 /* ---- Active rules ---------------------------------------------------------------------------- */
@@ -582,15 +648,15 @@ static void build_outcomes(struct boxes *boxes, size_t set, struct hash_table *c
 	}
 }
 
+static enum dfw_dimension local_dimension(const struct box_locals *locals)
+{
+	return locals->own ? DFW_DIM_LOCAL_OWN : DFW_DIM_LOCAL_FOREIGN;
+}
+
 void boxes_init(struct boxes *boxes, const struct regions *regions,
 		const struct compiled_ruleset *first, const struct compiled_ruleset *second,
 		const struct box_locals *locals)
 {
-	const struct box_source local = {
-		.classes = &regions->address_classes,
-		.wanted = locals->classes,
-		.dimension = locals->own ? DFW_DIM_LOCAL_OWN : DFW_DIM_LOCAL_FOREIGN,
-	};
 	struct hash_table clauses = {};
 
 	*boxes = (struct boxes){.regions = regions, .rulesets = {first, second}};
@@ -602,7 +668,7 @@ void boxes_init(struct boxes *boxes, const struct regions *regions,
 	boxes->outcomes = arena_new(&boxes->arena, uint32_t, boxes->nr_rules);
 	for (size_t i = 0; i < 2 && boxes->rulesets[i]; i++)
 		build_outcomes(boxes, i, &clauses);
-	build_box_values(boxes, DFW_DIM_FIELDS, DFW_L4_FIELDS, DFW_L4_VALUES - 1, &boxes->fields);
+	build_box_dimension(boxes, &regions->fields, DFW_DIM_FIELDS, &boxes->fields);
 	if (regions->timeline.conditions.nr)
 		boxes->last = BOX_LEVELS;
 	else if (boxes->fields.nr_rows > 1)
@@ -612,7 +678,7 @@ void boxes_init(struct boxes *boxes, const struct regions *regions,
 	build_box_time(boxes);
 	build_rests(boxes, &boxes->time, NULL);
 	build_rests(boxes, &boxes->fields, &boxes->time);
-	build_box_dimension(boxes, &local, &boxes->local);
+	build_box_dimension(boxes, locals->classes, local_dimension(locals), &boxes->local);
 	build_rests(boxes, &boxes->local, &boxes->fields);
 	build_remote(boxes);
 	build_rests(boxes, &boxes->remote, &boxes->local);
@@ -625,4 +691,84 @@ void boxes_free(struct boxes *boxes)
 {
 	arena_free(&boxes->scratch);
 	arena_free(&boxes->arena);
+}
+
+/* ---- Equal rule sets ------------------------------------------------------------------------- */
+
+/* Whether two rules have the same outcome, at the same times. */
+static bool rules_alike(struct arena *arena, const struct timeline *timeline,
+			const struct dfw_rule_info *first, const struct dfw_rule_info *second)
+{
+	const struct rule *before = policy_rule_by_id(timeline->policies[0], first->id);
+	const struct rule *after = policy_rule_by_id(timeline->policies[1], second->id);
+	uint64_t times[2][TIMELINE_MAX_WORDS];
+
+	if (first->action != second->action || first->next_tier != second->next_tier ||
+	    (first->flags ^ second->flags) & DFW_RULE_NAMES)
+		return false;
+	if (!streq(string_or(model_steering_text(arena, before), ""),
+		   string_or(model_steering_text(arena, after), "")))
+		return false;
+	timeline_rows(timeline, 0, first->id, true, times[0]);
+	timeline_rows(timeline, 1, second->id, true, times[1]);
+	return memcmp(times[0], times[1], timeline_words(timeline) * sizeof(uint64_t)) == 0;
+}
+
+/* Whether each class of the subset has the same rules in both rule sets. */
+static bool rows_alike(struct arena *arena, const struct compiled_ruleset *const *pair,
+		       const struct class_subset *subset, enum dfw_dimension dimension)
+{
+	const struct class_index *index = subset->index;
+	const size_t bytes = (pair[0]->header.nr_rules / 64 + 1) * sizeof(uint64_t);
+	const size_t slots_of_side = index->nr_slots / 2;
+	const struct compiled_ruleset *rulesets[2 * REGION_NAMES];
+	uint64_t *rows[2] = {arena_alloc(arena, bytes), arena_alloc(arena, bytes)};
+	struct class_split split;
+	struct u32_list items;
+
+	for (size_t slot = 0; slot < index->nr_slots; slot++)
+		rulesets[slot] = pair[slot / slots_of_side];
+	split = class_index_split(arena, subset->index, rulesets, dimension);
+	items = class_split_items(arena, &split);
+	list_for_each (item, &items) {
+		const uint32_t *classes = &index->classes.items[*item * index->nr_slots];
+
+		memset(rows[0], 0, bytes);
+		memset(rows[1], 0, bytes);
+		for (size_t slot = 0; slot < index->nr_slots; slot++) {
+			const bool is_unused_name = slots_of_side > 1 && !classes[slot];
+
+			if (!is_unused_name)
+				ruleset_add_row(rulesets[slot], dimension, classes[slot],
+						rows[slot / slots_of_side]);
+		}
+		if (memcmp(rows[0], rows[1], bytes) != 0)
+			return false;
+	}
+	return true;
+}
+
+bool boxes_alike(const struct regions *regions, const struct compiled_ruleset *first,
+		 const struct compiled_ruleset *second, const struct box_locals *locals)
+{
+	const struct compiled_ruleset *const pair[2] = {first, second};
+	_cleanup_arena_ struct arena arena = {};
+	bool has_names = false;
+
+	if (first->header.nr_rules != second->header.nr_rules)
+		return false;
+	for (uint32_t i = 0; i <= first->header.nr_rules; i++) {
+		if (!rules_alike(&arena, &regions->timeline, &first->rules[i], &second->rules[i]))
+			return false;
+		has_names |= first->rules[i].flags & DFW_RULE_NAMES;
+	}
+	for (int i = 0; i < BOX_PROTOCOLS; i++)
+		if (!rows_alike(&arena, pair, &regions->services[i], DFW_DIM_L4) ||
+		    !rows_alike(&arena, pair, &regions->sources[i], DFW_DIM_SOURCE_PORT))
+			return false;
+	if (has_names && !rows_alike(&arena, pair, &regions->names, DFW_DIM_REMOTE))
+		return false;
+	return rows_alike(&arena, pair, &regions->every_address, DFW_DIM_REMOTE) &&
+	       rows_alike(&arena, pair, locals->classes, local_dimension(locals)) &&
+	       rows_alike(&arena, pair, &regions->fields, DFW_DIM_FIELDS);
 }

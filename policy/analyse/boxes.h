@@ -31,16 +31,6 @@ enum box_level {
 	BOX_LEVELS,
 };
 
-/* Destination and source ports belong to a protocol, so each protocol has its own copy of these two
- * levels. */
-enum box_protocol {
-	BOX_TCP,
-	BOX_UDP,
-	BOX_SCTP,
-	BOX_PORTLESS,
-	BOX_PROTOCOLS,
-};
-
 /* The rows that a rule accepts, or does not accept when `inverted`: whichever are fewer. */
 struct box_column {
 	const uint32_t *rows; /* sorted */
@@ -48,12 +38,18 @@ struct box_column {
 	bool inverted;
 };
 
+/* Which row each class of a subset has. */
+struct box_classes {
+	const struct class_subset *subset;
+	struct class_split split;
+	struct u32_list items; /* from class_split_items() */
+	uint32_t *rows;	       /* for each of `items` */
+};
+
 struct box_dimension {
 	uint32_t nr_rows;
 	uint32_t nr_columns;
-	/* Maps the number of an address or port class to the matrix row that stands for it.
-	 * REGION_NONE marks a class that cannot occur in the packets being analysed. */
-	uint32_t *row_of;
+	struct box_classes classes;
 	struct box_column *columns;
 	uint32_t *column_of; /* the column of each rule */
 	/* The matrix: for each row, a bit for each column. An extra last row stands for the rows
@@ -77,9 +73,16 @@ struct boxes {
 	/* For each rule, a number that is equal for the same action with the same `mirror` and
 	 * `inspect`. Without these clauses it is the enum dfw_action. */
 	uint32_t *outcomes;
+	/* Each protocol has its own copy of these two levels. */
 	struct box_dimension services[BOX_PROTOCOLS];
 	struct box_dimension sources[BOX_PROTOCOLS];
 	struct box_dimension remote;
+	/* If a rule has host names, the remote level has further rows after those of addresses: for
+	 * each name alone, and for each name at each row of addresses. See boxes_named_row(). */
+	struct box_classes named;
+	uint32_t nr_address_rows;
+	struct u32_list named_rows;
+	bool cut; /* these were too many, so some are missing */
 	struct box_dimension local;
 	struct box_dimension fields;
 	struct box_dimension time; /* a row is a period in which the same timed rules are active */
@@ -100,10 +103,13 @@ struct boxes {
 void ruleset_add_row(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
 		     uint32_t class, uint64_t *bits);
 
-/* The local addresses to consider: `classes` has a flag for each of regions->address_classes. If
- * `own` is set, they are treated as the vport's own addresses. */
+/* Whether the class's row has the rule in this slot. */
+bool ruleset_row_has(const struct compiled_ruleset *ruleset, enum dfw_dimension dimension,
+		     uint32_t class, uint32_t slot);
+
+/* The local addresses to consider. If `own` is set, they are treated as the vport's own. */
 struct box_locals {
-	const bool *classes;
+	const struct class_subset *classes;
 	bool own;
 };
 
@@ -113,6 +119,17 @@ void boxes_init(struct boxes *boxes, const struct regions *regions,
 		const struct compiled_ruleset *first, const struct compiled_ruleset *second,
 		const struct box_locals *locals);
 void boxes_free(struct boxes *boxes);
+
+/* Whether two rule sets have rules with the same outcomes that match the same packets, one by one.
+ * They then decide every packet alike. This takes far less time than boxes_init(). */
+bool boxes_alike(const struct regions *regions, const struct compiled_ruleset *first,
+		 const struct compiled_ruleset *second, const struct box_locals *locals);
+
+/* Returns the row of a joint class, or REGION_NONE if the packets being analysed cannot have it. */
+uint32_t box_row_of(const struct box_classes *classes, uint32_t class);
+/* Returns the row of a host name that resolves to an address of this row. It is REGION_NONE if the
+ * boxes are cut. `name_row` is from boxes->named. */
+uint32_t boxes_named_row(const struct boxes *boxes, uint32_t name_row, uint32_t address_row);
 
 static inline const struct dfw_rule_info *boxes_rule(const struct boxes *boxes, uint32_t rule)
 {

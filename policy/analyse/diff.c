@@ -2,15 +2,15 @@
 /* Finds exactly the packets that two policies decide differently.
  *
  * For one pair of rule sets, classes that match the same rules are merged into a row. diff_walk()
- * returns the differences as boxes, each a set of rows for every packet field. This file turns them
- * back into prefixes, ports and vports. */
+ * returns the differences as boxes, each a set of rows for every packet field. This file finds the
+ * pairs that can differ, and shares the boxes out to their vports. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "policy/compile/compile.h"
 #include "policy/analyse/diff.h"
-#include "policy/analyse/diff_walk.h"
+#include "policy/analyse/diff_sets.h"
 #include "policy/analyse/queries.h"
 #include "common/base/util.h"
 
@@ -34,11 +34,11 @@ struct differ {
 	struct regions regions;
 	struct own_regions *own; /* each vport's own addresses, indexed like compiled.vports */
 	struct arena arena;
-	struct arena scratch; /* freed after each box */
+	struct arena scratch;	 /* freed after each box */
+	struct arena pair_arena; /* freed after each pair */
 	struct hash_table pair_by_rulesets;
 	LIST_OF(struct pair) pairs;
-	/* for each address class: whether it is local to the vports being compared */
-	bool *locals;
+	struct diff_sets sets;
 	struct boxes boxes; /* the two rule sets being compared */
 	struct diff_boxes found;
 	struct hash_table change_by_text;
@@ -47,152 +47,7 @@ struct differ {
 	struct hash_table vports_of_queries;
 	struct hash_table vports_of_resolvers;
 	size_t work;
-	size_t named_left; /* how many more "fqdn NAME at PREFIX" items may be listed */
 };
-
-/* ---- Sets in words --------------------------------------------------------------------------- */
-
-/* Returns a region's host name for the result. The name for an overlap of two patterns is freed
- * with the regions, so it must be copied. */
-static const char *lasting_name(struct differ *differ, const struct region *region)
-{
-	if (!region->fqdn)
-		return NULL;
-	return arena_printf(&differ->out->arena, "%s", region->fqdn);
-}
-
-/* Lists the address regions whose rows are in the set. *whole is set if all of them are. */
-static void list_regions(struct differ *differ, const struct region *regions, size_t nr,
-			 const struct box_dimension *dimension, const bool *rows,
-			 struct diff_prefixes *prefixes, bool *whole)
-{
-	bool *in = arena_new(&differ->scratch, bool, nr + 1);
-	/* Counts ::/0 and 0.0.0.0/0. Both together are `any`, which includes the host names that
-	 * follow them in `regions`. */
-	size_t families = 0;
-
-	*whole = true;
-	for (size_t i = 0; i < nr; i++) {
-		const struct region *region = &regions[i];
-		bool around = region->fqdn ? families == 2
-					   : region->around != REGION_NONE && in[region->around];
-		uint32_t row = dimension->row_of[region->class];
-
-		/* A region that no packet can be in is not listed. */
-		if (region->size && row != REGION_NONE)
-			in[i] = rows[row];
-		else
-			in[i] = around;
-		*whole &= in[i] || !region->size;
-		if (in[i] && region->around == REGION_NONE && region->bits <= DFW_V4_PREFIX_BITS &&
-		    !region->fqdn)
-			families++;
-		if (in[i] == around)
-			continue;
-		*list_push(&differ->out->arena, prefixes) =
-			(struct diff_prefix){.address = region->address,
-					     .bits = region->bits,
-					     .out = !in[i],
-					     .fqdn = lasting_name(differ, region)};
-	}
-}
-
-/* Lists the "fqdn NAME at PREFIX" items of a class that combines host names with addresses. */
-static void list_named(struct differ *differ, const struct joint_class *named,
-		       struct diff_prefixes *prefixes)
-{
-	const struct region *regions = differ->regions.addresses.items;
-	const struct region *end = regions + differ->regions.addresses.nr;
-
-	for (const struct region *name = regions; name < end; name++)
-		for (const struct region *at = regions;
-		     name->class == named->name_alone && !at->fqdn; at++) {
-			if (at->class != named->address_alone || !at->size)
-				continue;
-			if (differ->named_left == 0) {
-				differ->out->cut = true;
-				return;
-			}
-			differ->named_left--;
-			*list_push(&differ->out->arena, prefixes) = (struct diff_prefix){
-				at->address, at->bits, false, lasting_name(differ, name), true};
-		}
-}
-
-static void list_prefixes(struct differ *differ, const struct box_dimension *dimension,
-			  const struct row_set *set, struct diff_prefixes *prefixes)
-{
-	const bool *rows;
-	const struct joint_classes *classes = &differ->regions.address_classes;
-	bool whole, any;
-
-	prefixes->all = row_set_all(set);
-	if (prefixes->all)
-		return;
-	rows = row_set_spread(set, dimension->nr_rows, &differ->scratch);
-	list_regions(differ, differ->regions.addresses.items, differ->regions.addresses.nr,
-		     dimension, rows, prefixes, &whole);
-	any = prefixes->nr && !prefixes->items[0].bits;
-	/* "fqdn NAME at PREFIX" is listed only if neither the name nor the prefix is listed by
-	 * itself. */
-	for (size_t i = differ->regions.first_named; i < classes->nr; i++) {
-		const struct joint_class *named = &classes->items[i];
-
-		if (named->address_alone != REGION_NONE && dimension->row_of[i] != REGION_NONE &&
-		    rows[dimension->row_of[i]] && !rows[dimension->row_of[named->address_alone]] &&
-		    (any || !rows[dimension->row_of[named->name_alone]]))
-			list_named(differ, named, prefixes);
-	}
-}
-
-/* Adds the values of a protocol, from `low` to `high`, whose rows are in the set. */
-static void list_ranges(struct differ *differ, const struct box_dimension *dimension,
-			const struct row_set *set, uint32_t low, uint32_t high,
-			struct diff_ranges *ranges)
-{
-	const bool *rows = row_set_spread(set, dimension->nr_rows, &differ->scratch);
-
-	for (size_t i = 0; i < differ->regions.values.nr; i++) {
-		const struct value_region *region = &differ->regions.values.items[i];
-		struct diff_range *last = ranges->nr ? &ranges->items[ranges->nr - 1] : NULL;
-
-		if (region->low < low || region->high > high ||
-		    !rows[dimension->row_of[region->class]])
-			continue;
-		if (last && last->high + 1 == region->low && region->low != low) {
-			last->high = region->high;
-			continue;
-		}
-		*list_push(&differ->out->arena, ranges) =
-			(struct diff_range){region->low, region->high};
-	}
-}
-
-static void list_box_services(struct differ *differ, const struct boxes *boxes,
-			      const struct diff_box *box, struct diff_change *change)
-{
-	const struct value_protocol *source = &value_protocols[box->protocol];
-	bool all = true;
-
-	for (size_t i = 0; i < BOX_PROTOCOLS; i++) {
-		const struct row_set *set = box->services[i];
-		size_t last = i == BOX_PORTLESS ? VALUE_PROTOCOLS - 1 : i;
-
-		all &= set && row_set_all(set);
-		for (size_t j = i; set && j <= last; j++)
-			list_ranges(differ, &boxes->services[i], set, value_protocols[j].low,
-				    value_protocols[j].high, &change->services);
-	}
-	change->services.all = all;
-	change->sources.all = row_set_all(box->sources);
-	if (!change->sources.all)
-		list_ranges(differ, &boxes->sources[box->protocol], box->sources,
-			    source->source_low, source->source_low + 65535, &change->sources);
-	change->fields.all = !box->fields || row_set_all(box->fields);
-	if (!change->fields.all)
-		list_ranges(differ, &boxes->fields, box->fields, DFW_L4_FIELDS, DFW_L4_VALUES - 1,
-			    &change->fields);
-}
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
@@ -202,27 +57,13 @@ static void add_vport(struct differ *differ, struct diff_change *change, uint32_
 		(uint32_t)differ->compiled[0]->vports[index].vport;
 }
 
-/* Counts the local addresses in `rows`. The count saturates at 2^128 - 1. */
-static unsigned __int128 count_addresses(const struct differ *differ,
-					 const struct box_dimension *local, const bool *rows)
-{
-	const struct joint_classes *classes = &differ->regions.address_classes;
-	unsigned __int128 nr = 0;
-
-	for (size_t class = 0; class < classes->nr; class ++)
-		if (local->row_of[class] != REGION_NONE && rows[local->row_of[class]] &&
-		    __builtin_add_overflow(nr, classes->items[class].size, &nr))
-			return ~(unsigned __int128)0;
-	return nr;
-}
-
 static unsigned __int128 count_own(const struct own_regions *own, const struct box_dimension *local,
 				   const bool *rows)
 {
 	unsigned __int128 nr = 0;
 
 	for (size_t i = 0; i < own->nr; i++)
-		if (own->items[i].size && rows[local->row_of[own->items[i].class]])
+		if (own->items[i].size && rows[box_row_of(&local->classes, own->items[i].class)])
 			nr += own->items[i].size;
 	return nr;
 }
@@ -254,10 +95,8 @@ static void keep_change(struct differ *differ, const struct diff_change *change)
 		change->remote.nr + change->local.nr ? (unsigned long long)change->space : 0,
 		change->when, change->direction, change->own, change->before->id,
 		change->after->id);
-	diff_prefixes_write(&change->local, NULL, out);
-	fputc(' ', out);
-	diff_prefixes_write(&change->remote, NULL, out);
-	fputc(' ', out);
+	fprintf(out, "%d %p %d %p ", change->local.all, (void *)change->local.items,
+		change->remote.all, (void *)change->remote.items);
 	diff_ranges_write(&change->services, NULL, out);
 	fputc(' ', out);
 	diff_ranges_write(&change->sources, NULL, out);
@@ -282,9 +121,11 @@ static void share_out(struct differ *differ, const struct boxes *boxes, const st
 		      const struct diff_box *box, struct diff_change *change)
 {
 	const bool *rows = row_set_spread(box->local, boxes->local.nr_rows, &differ->scratch);
-	const unsigned __int128 addresses = count_addresses(differ, &boxes->local, rows);
+	unsigned __int128 addresses = 0;
 	struct diff_change part = *change;
 
+	if (!change->own)
+		addresses = diff_sets_count(&differ->sets, &boxes->local, box->local);
 	for (size_t i = 0; i < pair->vports.nr; i++) {
 		const struct own_regions *own = &differ->own[pair->vports.items[i]];
 		struct diff_prefixes some = {};
@@ -296,8 +137,7 @@ static void share_out(struct differ *differ, const struct boxes *boxes, const st
 			continue;
 		}
 		if (!pair->key.any_address)
-			list_regions(differ, own->items, own->nr, &boxes->local, rows, &some,
-				     &whole);
+			some = diff_sets_own(&differ->sets, own, &boxes->local, rows, &whole);
 		if (whole) {
 			add_vport(differ, change, pair->vports.items[i]);
 		} else if (some.nr) {
@@ -337,54 +177,65 @@ static void add_change(struct differ *differ, const struct boxes *boxes, const s
 		.when = describe_time(differ, box->time),
 	};
 
-	list_prefixes(differ, &boxes->remote, box->remote, &change.remote);
+	change.remote = diff_sets_prefixes(&differ->sets, boxes, &boxes->remote, box->remote);
 	change.local.all = true;
 	if (pair->key.any_address || !own)
-		list_prefixes(differ, &boxes->local, box->local, &change.local);
-	list_box_services(differ, boxes, box, &change);
+		change.local = diff_sets_prefixes(&differ->sets, boxes, &boxes->local, box->local);
+	diff_sets_services(&differ->sets, boxes, box, &change);
 	share_out(differ, boxes, pair, box, &change);
 }
 
 /* ---- Pairs of rule sets ---------------------------------------------------------------------- */
 
-static void compare_locals(struct differ *differ, const struct pair *pair, bool own)
+static void compare_locals(struct differ *differ, const struct pair *pair,
+			   const struct box_locals *locals)
 {
+	const struct compiled_ruleset *before =
+		&differ->compiled[0]->rulesets[pair->key.rulesets[0]];
+	const struct compiled_ruleset *after =
+		&differ->compiled[1]->rulesets[pair->key.rulesets[1]];
 	struct diff_boxes *found = &differ->found;
 
-	boxes_init(&differ->boxes, &differ->regions,
-		   &differ->compiled[0]->rulesets[pair->key.rulesets[0]],
-		   &differ->compiled[1]->rulesets[pair->key.rulesets[1]],
-		   &(struct box_locals){differ->locals, own});
+	differ->out->cut |= differ->regions.timeline.cut;
+	if (boxes_alike(&differ->regions, before, after, locals))
+		return;
+	if (diff_sets_are_full(&differ->sets)) {
+		differ->out->cut = true;
+		return;
+	}
+	boxes_init(&differ->boxes, &differ->regions, before, after, locals);
 	diff_walk(&differ->boxes, &differ->work, found);
 	for (size_t i = 0; i < found->boxes.nr; i++) {
-		add_change(differ, &differ->boxes, pair, &found->boxes.items[i], own);
+		add_change(differ, &differ->boxes, pair, &found->boxes.items[i], locals->own);
 		arena_free(&differ->scratch);
 	}
-	differ->out->cut |= found->cut || differ->regions.timeline.cut;
+	differ->out->cut |= found->cut || differ->boxes.cut;
 	diff_boxes_free(found);
 	boxes_free(&differ->boxes);
 }
 
+static void compare_own_addresses(struct differ *differ, const struct pair *pair)
+{
+	struct u32_list classes = {};
+	struct class_subset own;
+
+	list_for_each (vport, &pair->vports)
+		list_for_each (region, &differ->own[*vport])
+			if (region->size)
+				*list_push(&differ->pair_arena, &classes) = region->class;
+	own = regions_subset(&differ->regions, &differ->pair_arena, classes);
+	compare_locals(differ, pair, &(struct box_locals){&own, .own = true});
+}
+
 static void compare_pair(struct differ *differ, const struct pair *pair)
 {
-	const struct joint_classes *classes = &differ->regions.address_classes;
+	const struct box_locals all = {&differ->regions.every_address, pair->key.any_address};
 
-	if (!pair->key.any_address) {
-		memset(differ->locals, false, classes->nr);
-		for (size_t i = 0; i < pair->vports.nr; i++) {
-			const struct own_regions *own = &differ->own[pair->vports.items[i]];
-
-			for (size_t j = 0; j < own->nr; j++)
-				differ->locals[own->items[j].class] |= own->items[j].size != 0;
-		}
-		compare_locals(differ, pair, true);
-		/* SpoofGuard lets no packet with another source address out. */
-		if (pair->direction == DFW_OUT)
-			return;
-	}
-	for (size_t i = 0; i < classes->nr; i++)
-		differ->locals[i] = classes->items[i].size != 0;
-	compare_locals(differ, pair, pair->key.any_address);
+	if (!pair->key.any_address)
+		compare_own_addresses(differ, pair);
+	/* SpoofGuard lets no packet with another source address out. */
+	if (pair->key.any_address || pair->direction == DFW_IN)
+		compare_locals(differ, pair, &all);
 }
 
 /* Adds a vport, by its index in compiled.vports, to the vports with the same old and new rule
@@ -521,34 +372,35 @@ static void compare_queries(struct differ *differ)
 static bool trusts_class(struct differ *differ, const struct compiled_ruleset *ruleset,
 			 uint32_t address_class)
 {
-	const size_t words = ruleset->header.nr_rules / 64 + 1;
-	uint64_t row[DFW_MAX_RULES / 64 + 1];
-
-	memset(row, 0, words * sizeof(*row));
-	ruleset_add_row(ruleset, DFW_DIM_REMOTE, address_class, row);
-	queries_spend(&differ->work, words);
 	for (uint32_t rule = ruleset->rules[0].next_resolver; rule != DFW_NO_RESOLVER;
-	     rule = ruleset->rules[rule + 1].next_resolver)
-		if (row[rule / 64] & 1ULL << rule % 64)
+	     rule = ruleset->rules[rule + 1].next_resolver) {
+		queries_spend(&differ->work, 1);
+		if (ruleset_row_has(ruleset, DFW_DIM_REMOTE, address_class, rule))
 			return true;
+	}
 	return false;
 }
 
 static bool resolvers_differ(struct differ *differ, const struct pair *pair)
 {
-	const struct compiled_ruleset *before =
-		&differ->compiled[0]->rulesets[pair->key.rulesets[0]];
-	const struct compiled_ruleset *after =
-		&differ->compiled[1]->rulesets[pair->key.rulesets[1]];
+	const struct compiled_ruleset *const rulesets[2] = {
+		&differ->compiled[0]->rulesets[pair->key.rulesets[0]],
+		&differ->compiled[1]->rulesets[pair->key.rulesets[1]]};
+	const struct class_subset *all = &differ->regions.every_address;
+	struct class_split split;
+	struct u32_list items;
 
-	if (before->rules[0].next_resolver == DFW_NO_RESOLVER &&
-	    after->rules[0].next_resolver == DFW_NO_RESOLVER)
+	if (rulesets[0]->rules[0].next_resolver == DFW_NO_RESOLVER &&
+	    rulesets[1]->rules[0].next_resolver == DFW_NO_RESOLVER)
 		return false;
-	for (size_t i = 0; i < differ->regions.first_named && differ->work; i++) {
-		const struct joint_class *joint = &differ->regions.address_classes.items[i];
+	split = class_index_split(&differ->pair_arena, all->index, rulesets, DFW_DIM_REMOTE);
+	items = class_split_items(&differ->pair_arena, &split);
+	for (size_t i = 0; i < items.nr && differ->work; i++) {
+		const struct joint_class *joint =
+			&differ->regions.address_classes.items[all->members.items[items.items[i]]];
 
-		if (joint->size && trusts_class(differ, before, joint->classes[0]) !=
-					   trusts_class(differ, after, joint->classes[1]))
+		if (trusts_class(differ, rulesets[0], joint->classes[0]) !=
+		    trusts_class(differ, rulesets[1], joint->classes[1]))
 			return true;
 	}
 	return false;
@@ -597,7 +449,7 @@ static void compare_space(struct differ *differ)
 	differ->out->cut |= regions->cut;
 	differ->pair_by_rulesets = (struct hash_table){};
 	memset(&differ->pairs, 0, sizeof(differ->pairs));
-	differ->locals = arena_new(&regions->arena, bool, regions->address_classes.nr);
+	diff_sets_begin_space(&differ->sets);
 	for (uint32_t i = 0; i < before->nr_vports; i++) {
 		const struct policy_vport *vport = &differ->vports[before->vports[i].vport];
 
@@ -610,6 +462,7 @@ static void compare_space(struct differ *differ)
 	for (size_t i = 0; i < differ->pairs.nr; i++) {
 		compare_pair(differ, &differ->pairs.items[i]);
 		compare_resolvers(differ, &differ->pairs.items[i]);
+		arena_free(&differ->pair_arena);
 	}
 	compare_queries(differ);
 }
@@ -620,6 +473,10 @@ static int compare_policies(void *data)
 	const struct compiled *before = differ->compiled[0];
 
 	regions_init(&differ->regions, before, differ->compiled[1], differ->vports);
+	differ->sets = (struct diff_sets){.regions = &differ->regions,
+					  .out = differ->out,
+					  .arena = &differ->arena,
+					  .scratch = &differ->scratch};
 	differ->own = arena_new(&differ->arena, struct own_regions, before->nr_vports + 1);
 	while (regions_next_space(&differ->regions))
 		compare_space(differ);
@@ -634,7 +491,6 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 		.vports = vports,
 		.out = calloc(1, sizeof(*differ.out)),
 		.work = MAX_WORK,
-		.named_left = 10000,
 	};
 	int r = -ENOMEM;
 
@@ -646,6 +502,7 @@ int policy_diff(const struct compiled *before, const struct compiled *after,
 	boxes_free(&differ.boxes);
 	regions_free(&differ.regions);
 	arena_free(&differ.scratch);
+	arena_free(&differ.pair_arena);
 	arena_free(&differ.arena);
 	if (r < 0)
 		policy_diff_free(TAKE_PTR(differ.out));

@@ -11,17 +11,17 @@ struct named_prefix {
 	unsigned __int128 first, last;
 	bool is_v4;
 	bool negated;
-	const void *list;
+	const struct operand_list *list;
 	const struct group *group;
-	const struct equivalent_vports *owner;
+	struct equivalent_vports *owner;
 };
 
 struct class_search {
 	struct arena *out;
 	struct arena *scratch;
 	const struct compile_input *input;
-	struct vport_bitmaps bitmaps;
-	uint64_t *signatures; /* by vport: a hash of the selectors that mean it */
+	struct vport_bitmaps *bitmaps; /* of the variant that is being read */
+	uint64_t *signatures;	       /* by vport: a hash of the selectors that mean it */
 	LIST_OF(struct named_prefix) prefixes;
 	LIST_OF(const struct named_prefix *) open; /* those around `next`, the outermost first */
 	unsigned __int128 next;			   /* the first address without a class */
@@ -46,7 +46,7 @@ static struct named_prefix *add_named_prefix(struct class_search *search,
 
 static void read_selector(struct class_search *search, const struct operand *operand)
 {
-	const uint64_t *selected = vport_bitmap_of(&search->bitmaps, operand);
+	const uint64_t *selected = vport_bitmap_of(search->bitmaps, operand);
 	const size_t nr = search->input->nr_vports;
 
 	for (size_t i = 0; (i = next_set_bit(selected, i, nr)) < nr; i++)
@@ -80,9 +80,7 @@ static void read_rule_operands(struct class_search *search, const struct rule *r
 
 static void read_variant(struct class_search *search, const struct policy *policy)
 {
-	_cleanup_arena_ struct arena arena = {};
-
-	vport_bitmaps_init(&search->bitmaps, &arena, policy, search->input->vports,
+	vport_bitmaps_init(search->bitmaps, search->out, policy, search->input->vports,
 			   search->input->nr_vports);
 	list_for_each (group, &policy->groups) {
 		read_operand_list(search, &(*group)->members);
@@ -115,7 +113,7 @@ static bool is_learner(const struct policy_vport *vport, const struct vport_orig
 }
 
 static void add_given_addresses(struct class_search *search, const struct policy_vport *vport,
-				const struct equivalent_vports *class)
+				struct equivalent_vports *class)
 {
 	size_t nr_given = vport->nr_addresses;
 
@@ -138,8 +136,8 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 
 	for (size_t i = 0; i < search->input->nr_vports; i++) {
 		const struct policy_vport *vport = &search->input->vports[i];
-		const struct equivalent_vports class = {vport, origins[i],
-							.learns = is_learner(vport, &origins[i])};
+		struct equivalent_vports class = {vport, origins[i],
+						  .learns = is_learner(vport, &origins[i])};
 		const struct compiled_vport *compiled = class.origin.compiled;
 		const struct tag_tuple *tuple = tag_relations_tuple(search->found.relations, vport);
 		const uint64_t key[] = {search->signatures[i],
@@ -153,10 +151,14 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 					vport->only_learned,
 					vport->learns_by_default,
 					vport_has_addresses(vport)};
+		const uint64_t traits[] = {tuple->keys_hash, class.learns, vport->ambiguous,
+					   vport_is_machine(vport)};
 		uint32_t id;
 
 		if (!vport_in_space(vport, space))
 			continue;
+		class.index = (uint32_t)search->found.vports.nr;
+		class.traits = hash_bytes(0, traits, sizeof(traits));
 		if (hash_table_number(search->scratch, &by_key, key, sizeof(key), &id))
 			*list_push(search->out, &search->found.vports) =
 				arena_copy(search->out, &class, sizeof(class));
@@ -194,21 +196,60 @@ static bool tells_about(const struct named_prefix *prefix, const struct dfw_addr
 	       prefix->is_v4 == addr_is_v4(address);
 }
 
-static void add_address_class(struct class_search *search, const struct dfw_addr *example,
-			      bool is_single)
+uint64_t equivalence_list_key(const struct operand_list *list, bool negated)
 {
-	struct equivalent_addresses class = {.example = *example, .is_single = is_single};
+	return hash_word(hash_mix((uintptr_t)list), negated);
+}
 
-	list_for_each (prefix, &search->open) {
-		if (!tells_about(*prefix, example))
+/* Each variant has its own groups, so they are known by name. */
+uint64_t equivalence_group_key(const struct group *group)
+{
+	return hash_bytes(0, group->name, strlen(group->name));
+}
+
+static void add_once(struct arena *arena, struct u32_list *classes, uint32_t class)
+{
+	if (!classes->nr || classes->items[classes->nr - 1] != class)
+		*list_push(arena, classes) = class;
+}
+
+static void add_named_class(struct class_search *search, uint64_t key, uint32_t class)
+{
+	struct u32_list *classes = hash_table_find(&search->found.named, &key, sizeof(key));
+
+	if (!classes)
+		classes = hash_table_add(search->out, &search->found.named,
+					 arena_copy(search->out, &key, sizeof(key)), sizeof(key),
+					 arena_new(search->out, struct u32_list, 1));
+	add_once(search->out, classes, class);
+}
+
+static void add_address_class(struct class_search *search, struct equivalent_addresses class)
+{
+	const struct dfw_addr *example = &class.example;
+
+	class.index = (uint32_t)search->found.addresses.nr;
+	list_for_each (open, &search->open) {
+		const struct named_prefix *prefix = *open;
+
+		if (!tells_about(prefix, example))
 			continue;
-		if ((*prefix)->owner)
-			*list_push(search->out, &class.owners) = (*prefix)->owner;
-		if ((*prefix)->group)
-			*list_push(search->out, &class.groups) = (*prefix)->group;
+		if (prefix->list)
+			add_named_class(search, equivalence_list_key(prefix->list, prefix->negated),
+					class.index);
+		if (prefix->owner) {
+			*list_push(search->out, &class.owners) = prefix->owner;
+			add_once(search->out, &prefix->owner->given, class.index);
+			class.traits += hash_mix(prefix->owner->traits);
+		}
+		if (prefix->group) {
+			*list_push(search->out, &class.groups) = prefix->group;
+			add_named_class(search, equivalence_group_key(prefix->group), class.index);
+		}
 	}
 	class.is_learnable = !class.owners.nr && addr_is_unicast(example) &&
 			     !policy_reserves_address(search->input->policy, example);
+	class.traits = hash_word(class.traits, class.is_learnable);
 	*list_push(search->out, &search->found.addresses) = class;
 }
 
@@ -237,7 +278,11 @@ static void classify_until(struct class_search *search, unsigned __int128 last)
 	key[2] = addr_is_unicast(&example);
 	key[3] = dfw_address_is_private(&example) | address_is_internet(&example) << 1;
 	if (hash_table_number(search->scratch, &search->by_signature, key, sizeof(key), &id))
-		add_address_class(search, &example, is_single);
+		add_address_class(search,
+				  (struct equivalent_addresses){
+					  .example = example,
+					  .is_single = is_single,
+					  .traits = hash_bytes(0, &key[1], 3 * sizeof(*key))});
 	else
 		search->found.addresses.items[id].is_single = false;
 }
@@ -312,9 +357,18 @@ struct equivalence equivalence_find(struct arena *arena, const struct compile_in
 	search.found.relations = arena_new(arena, struct tag_relations, 1);
 	search.found.relations->arena = arena;
 	search.signatures = arena_new(&scratch, uint64_t, input->nr_vports);
-	list_for_each (variant, variants)
-		read_variant(&search, variant->policy);
+	search.found.all_vports = input->vports;
+	search.found.bitmaps = arena_new(arena, struct vport_bitmaps, variants->nr);
+	for (size_t i = 0; i < variants->nr; i++) {
+		search.bitmaps = &search.found.bitmaps[i];
+		read_variant(&search, variants->items[i].policy);
+	}
 	classify_vports(&search, origins, space);
 	classify_addresses(&search, space);
+	search.found.marks = arena_new(arena, struct equivalence_marks, 1);
+	*search.found.marks = (struct equivalence_marks){
+		.arena = arena,
+		.of_vport = arena_new(arena, uint64_t, search.found.vports.nr),
+		.of_address = arena_new(arena, uint64_t, search.found.addresses.nr)};
 	return search.found;
 }

@@ -14,10 +14,14 @@
 #include "policy/analyse/learning.h"
 #include "common/base/addr.h"
 #include "common/base/sorted.h"
+#include "policy/analyse/class_index.h"
 #include "policy/compile/comparison.h"
 #include "policy/compile/compile.h"
 
 #define PIN_ADVICE "`dfwctl vport set VPORT --pin`"
+#define TOO_MANY_CASES                                                                           \
+	"there are too many cases of learning to check; put the addresses that rules name into " \
+	"the group " POLICY_RESERVED ", or end the learning by " PIN_ADVICE
 
 /* Ascending indices into learning_search.rules. Equal sets have equal pointers. */
 struct rule_set {
@@ -63,7 +67,8 @@ struct learning_search {
 	const struct learning_proof *proof;
 	struct counterexample *search;
 	struct arena *arena;
-	LIST_OF(struct indexed_rule) rules; /* those of all variants */
+	const struct u32_list *numbers;	    /* of the rules in the assertion's scope */
+	LIST_OF(struct indexed_rule) rules; /* those rules */
 	struct hash_table sets;
 	struct rule_set next;		    /* the set that is being made */
 	const struct policy_vport *unknown; /* a selected vport whose rules are unknown */
@@ -121,7 +126,7 @@ static bool matcher_accepts(struct matcher *matcher, size_t variant,
 		evaluator->policy = policy;
 		evaluator->has_member = equivalence_has_member;
 		evaluator->data = matcher->address;
-		evaluator->steps += 16 + policy->groups.nr / 16;
+		evaluator->steps += 16;
 		matcher->subject =
 			evaluate_subject(&matcher->arena, evaluator,
 					 matcher->address ? &matcher->address->example : NULL);
@@ -133,27 +138,10 @@ static bool matcher_accepts(struct matcher *matcher, size_t variant,
 	return evaluate_operands(matcher->subject, list, in_denial);
 }
 
-/* Returns the operands that describe the senders for DFW_OUT, and else the receivers. */
-static const struct operand_list *side_of_rule(const struct rule *rule,
-					       enum dfw_direction direction)
-{
-	return operands_of(rule, direction == DFW_OUT ? END_FROM : END_TO);
-}
-
-static bool has_direction(const struct rule *rule, enum dfw_direction direction)
-{
-	return rule->direction != (direction == DFW_OUT ? RULE_IN : RULE_OUT);
-}
-
 static bool depends_on_address(const struct learning_search *learning, size_t variant,
 			       const struct operand_list *list)
 {
-	const struct compiler *compiler = learning->proof->tables[variant]->compiler;
-
-	list_for_each (operand, list)
-		if (operand_has_addresses(compiler, operand) || operand_has_exceptions(operand))
-			return true;
-	return false;
+	return operands_depend_on_address(learning->proof->tables[variant], list);
 }
 
 /* Whether the end is a wildcard, and this side of the rule tells its addresses apart. */
@@ -161,7 +149,7 @@ static bool is_left_open(const struct learning_search *learning, const struct po
 			 const struct indexed_rule *one, enum dfw_direction direction)
 {
 	return end->address->is_wildcard &&
-	       depends_on_address(learning, one->variant, side_of_rule(one->rule, direction));
+	       depends_on_address(learning, one->variant, rule_side(one->rule, direction));
 }
 
 /* Returns `matches`, or for a wildcard the worst that this side of the rule can do. */
@@ -183,13 +171,16 @@ static const struct rule_set *rules_of_vport(struct learning_search *learning,
 {
 	_cleanup_matcher_ struct matcher matcher = {learning, .owners = &vport, .nr_owners = 1};
 	const size_t variant = vport->origin.variant;
+	const struct u32_list own =
+		variant_rules_of(&matcher.arena, learning->proof->rules, vport, direction);
 
-	for (uint32_t i = 0; i < learning->rules.nr; i++) {
-		const struct rule *rule = learning->rules.items[i].rule;
-		const struct operand_list *local = side_of_rule(rule, direction);
+	list_for_each (number, &own) {
+		const struct rule *rule = learning->proof->rules->list.items[*number].rule;
+		const struct operand_list *local = rule_side(rule, direction);
+		const uint32_t i = numbers_find(learning->numbers, *number);
 
-		if (learning->rules.items[i].variant != variant ||
-		    !has_direction(rule, direction) ||
+		/* A vport with rules outside the scope is an end only by a wildcard. */
+		if (i == CLASS_INDEX_NONE ||
 		    !matcher_accepts(&matcher, variant, &rule->tier->applied_to, false) ||
 		    !matcher_accepts(&matcher, variant, &rule->applied_to, false))
 			continue;
@@ -214,7 +205,7 @@ static const struct rule_set *match_as_local(struct learning_search *learning,
 
 	list_for_each (index, rules) {
 		const struct rule *rule = learning->rules.items[*index].rule;
-		const struct operand_list *local = side_of_rule(rule, direction);
+		const struct operand_list *local = rule_side(rule, direction);
 		bool matches = !is_own && depends_on_address(learning, variant, local) &&
 			       matcher_accepts(&foreign, variant, local, false);
 
@@ -246,7 +237,7 @@ static struct peer_condition find_condition(struct matcher *matcher, const struc
 					    enum dfw_direction direction)
 {
 	const struct rule *rule = one->rule;
-	const struct operand_list *operands = side_of_rule(rule, direction);
+	const struct operand_list *operands = rule_side(rule, direction);
 	struct peer_condition condition = {};
 
 	if (rule_denies(rule))
@@ -322,7 +313,7 @@ static void match_as_peer(struct learning_search *learning, const struct rule_se
 	list_for_each (index, rules) {
 		const struct indexed_rule *one = &learning->rules.items[*index];
 		bool matches =
-			matcher_accepts(&matcher, one->variant, side_of_rule(one->rule, direction),
+			matcher_accepts(&matcher, one->variant, rule_side(one->rule, direction),
 					rule_denies(one->rule));
 
 		if (is_left_open(learning, end, one, direction))
@@ -376,7 +367,7 @@ static bool is_asserted(struct learning_search *learning, const struct packet_si
 	_cleanup_matcher_ struct matcher matcher = {learning, address, &vport,
 						    .nr_owners = vport ? 1 : 0};
 	const struct operand_list *asserted =
-		side_of_rule(learning->search->assertion, side->direction);
+		rule_side(learning->search->assertion, side->direction);
 
 	if (address && address->is_wildcard && depends_on_address(learning, 0, asserted))
 		return true;
@@ -432,11 +423,11 @@ static void add_vport_ends(struct learning_search *learning, struct packet_side 
 	const struct rule_set *rules = NULL;
 	struct unlisted_use use = {};
 
-	if (!is_named && !depends_on_address(learning, 0, side_of_rule(assertion, direction)))
+	if (!is_named && !depends_on_address(learning, 0, rule_side(assertion, direction)))
 		return;
 	if (is_named && vport->origin.compiled)
 		use = find_unlisted_use(assertion, vport, direction);
-	if (has_direction(assertion, direction) && !vport_is_machine(vport->example))
+	if (rule_has_direction(assertion, direction) && !vport_is_machine(vport->example))
 		rules = rules_of_vport(learning, vport, direction);
 	list_for_each (address, &learning->proof->classes.addresses) {
 		const bool is_given = was_given(vport, address);
@@ -751,19 +742,19 @@ static const char *describe_doubt(const struct learning_search *learning,
 		result.text);
 }
 
-static const char *search_classes(const struct learning_proof *proof, struct counterexample *search,
+static const char *search_classes(const struct learning_proof *proof,
+				  const struct u32_list *numbers, struct counterexample *search,
 				  struct arena *out)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct learning_search learning = {proof, search, .arena = &arena};
+	struct learning_search learning = {proof, search, &arena, .numbers = numbers};
 	struct packet_side senders = {.direction = DFW_OUT}, receivers = {.direction = DFW_IN};
 
-	for (size_t variant = 0; variant < proof->nr_variants; variant++) {
-		const struct compiler *compiler = proof->tables[variant]->compiler;
+	list_for_each (number, numbers) {
+		const struct variant_rule *one = &proof->rules->list.items[*number];
 
-		for (size_t i = 0; i < compiler->nr_rules; i++)
-			*list_push(&arena, &learning.rules) =
-				(struct indexed_rule){compiler->rules[i], .variant = variant};
+		*list_push(&arena, &learning.rules) =
+			(struct indexed_rule){one->rule, .variant = one->variant};
 	}
 	list_possible_ends(&learning, &senders);
 	list_possible_ends(&learning, &receivers);
@@ -780,10 +771,7 @@ static const char *search_classes(const struct learning_proof *proof, struct cou
 				return describe_doubt(&learning, from, &receivers.ends.items[i],
 						      out);
 	if (search->work < 0 || learning.needs_addresses)
-		return "there are too many cases of learning to check; put the addresses that "
-		       "rules "
-		       "name into the group " POLICY_RESERVED
-		       ", or end the learning by " PIN_ADVICE;
+		return TOO_MANY_CASES;
 	return NULL;
 }
 
@@ -808,12 +796,18 @@ const char *learning_find_doubt(const struct learning_proof *proof, struct count
 				struct arena *out)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct learning_proof coarse = *proof;
+	struct learning_proof exact = *proof, coarse = *proof;
+	struct learning_scope scope;
 
 	if (!proof->classes.vports.nr)
 		return NULL;
-	coarse.classes = with_wildcards(&arena, &proof->classes);
-	if (!search_classes(&coarse, search, &arena))
+	if (search->work < 0)
+		return TOO_MANY_CASES;
+	scope = learning_scope_find(&arena, &proof->classes, proof->rules, search->assertion,
+				    &search->work);
+	exact.classes = scope.classes;
+	coarse.classes = with_wildcards(&arena, &scope.classes);
+	if (!search_classes(&coarse, &scope.rules, search, &arena))
 		return NULL;
-	return search_classes(proof, search, out);
+	return search_classes(&exact, &scope.rules, search, out);
 }

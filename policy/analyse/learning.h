@@ -5,12 +5,12 @@
 /* Tests whether an assertion holds whatever the vports may learn or forget. */
 
 #include "policy/analyse/counterexample.h"
-#include "policy/analyse/equivalence.h"
+#include "policy/analyse/learning_scope.h"
 
 struct learning_proof {
 	struct equivalence classes;
 	struct compiled *const *tables; /* of each variant */
-	size_t nr_variants;
+	const struct variant_rules *rules;
 	/* Returns whether one end of a rule is taken to match, given whether its operands do.
 	 * `peer` is the address of the remote end, and NULL for the local one. */
 	bool (*assume)(void *data, const struct rule *rule, enum dfw_direction direction,

@@ -1,13 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Fills the reachability matrix. Each pair of a sender and a receiver comes down to two lists of
- * rules, in which the search for counterexamples to `assert drop` finds the open services. A large
- * fleet has millions of pairs but few distinct lists, so all results are shared. */
-#include "common/base/addr.h"
-#include "policy/analyse/matrix_ends.h"
+/* Concludes the cells of the reachability matrix from the findings of matrix_pairs.c. Zones of one
+ * type have the same usual row, which is made once, for each type of column. */
+#include "common/base/hash.h"
+#include "common/base/sorted.h"
+#include "policy/analyse/matrix_pairs.h"
 #include "policy/language/traffic.h"
 
 #define MATRIX_WORK 1000000000 /* steps: some ten seconds */
-#define MAX_LISTED  200000     /* cells and their openings in the result */
+/* The limit on the cells and their openings in the result. */
+#define MAX_LISTED	200000
+#define LISTED_PER_ZONE 64
 
 ENUM_DEFINE(cell_state, [CELL_UNPROVEN] = "unproven", [CELL_OPEN] = "open",
 	    [CELL_CLOSED] = "closed", [CELL_EMPTY] = "empty");
@@ -22,299 +24,43 @@ RECORD_DEFINE(outside_zone, OUTSIDE_ZONE_FIELDS);
 RECORD_DEFINE(matrix_question, MATRIX_QUESTION_FIELDS);
 RECORD_DEFINE(opening, OPENING_FIELDS);
 RECORD_DEFINE(matrix_cell, MATRIX_CELL_FIELDS);
-
-/* What was found for a cell, as a chain that cells with the same findings share. */
-struct cell_finding {
-	struct finding_key {
-		struct cell_finding *earlier;
-		const struct opening_list *openings;
-		uintptr_t doubt; /* an enum cell_doubt, under which they pass */
-	} key;
-	struct matrix_cell *summary; /* made when first needed */
-};
+RECORD_DEFINE(matrix_result, MATRIX_RESULT_FIELDS);
 
 struct zone_facts {
 	size_t nr_vports;
-	size_t nr_machines; /* those of them that are machines outside */
-	bool has_senders;
+	size_t nr_machines;    /* those of them that are machines outside */
 	enum cell_doubt doubt; /* holds for all its cells */
 	/* a vport for each combination of address spaces */
 	LIST_OF(const struct policy_vport *) samples;
+	uint32_t types[DFW_DIRECTIONS]; /* of its row, and of its column */
+};
+
+/* Zones whose rows, or columns, differ only in the findings for single cells. */
+struct zone_type {
+	uint32_t example;
+	size_t nr_zones;
+	/* For rows: the cell for each type of column, and the number of its usual row. */
+	struct matrix_cell *cells;
+	uint32_t usual_row;
+	bool is_listed;
 };
 
 struct matrix {
 	struct prover prover;
 	struct compile_inputs variants;
 	const struct matrix_question *question;
-	struct matrix_cell_list *result;
+	struct matrix_result *result;
 	size_t nr_listed;
 	struct zone_facts *zones;
-	struct cell_finding **cells; /* column by column */
-	struct hash_table findings, rule_names;
-	struct cell_finding *last_finding;
-	/* These are for the current address space. */
-	struct zone_ends ends;
-	struct hash_table openings_by_rules;
-	struct rules_pair {
-		const struct matching_rules *out, *in;
-		uintptr_t families;
-	} last_pair;
-	const struct opening_list *last_openings;
+	struct matrix_pairs pairs;
+	LIST_OF(struct zone_type) types[DFW_DIRECTIONS];
+	struct hash_table summaries;
+	struct cell_findings next; /* those of the cell that is being made */
 };
-
-static struct cell_finding **cell_at(const struct matrix *matrix, size_t from, size_t to)
-{
-	return &matrix->cells[to * matrix->question->nr_zones + from];
-}
 
 static size_t first_zone_inside(const struct matrix *matrix)
 {
 	return ZONE_FIRST_NAMED + matrix->question->outside.nr;
-}
-
-static void add_cell_finding(struct matrix *matrix, struct cell_finding **cell,
-			     const struct opening_list *openings, enum cell_doubt doubt)
-{
-	const struct finding_key key = {*cell, openings, doubt};
-	struct cell_finding *finding = matrix->last_finding;
-	struct arena *arena = &matrix->prover.arena;
-
-	for (const struct cell_finding *known = *cell; known; known = known->key.earlier) {
-		matrix->prover.search.work--;
-		if (known->key.openings == openings && known->key.doubt <= doubt)
-			return;
-	}
-	if (!finding || memcmp(&finding->key, &key, sizeof(key)) != 0)
-		finding = hash_table_find(&matrix->findings, &key, sizeof(key));
-	if (!finding) {
-		matrix->prover.search.work -= 8 * (int64_t)sizeof(*finding);
-		finding = arena_new(arena, struct cell_finding, 1);
-		finding->key = key;
-		hash_table_add(arena, &matrix->findings, &finding->key, sizeof(key), finding);
-	}
-	*cell = matrix->last_finding = finding;
-}
-
-/* ---- The services between two ends ----------------------------------------------------------- */
-
-/* Equal names have equal pointers. */
-static const char *name_of_deciding(struct matrix *matrix, enum dfw_direction direction)
-{
-	const struct path_rule *deciding = matrix->prover.search.deciding[direction];
-	char *name;
-
-	if (!deciding)
-		return NULL;
-	name = hash_table_find_name(&matrix->rule_names, deciding->info->name);
-	if (name)
-		return name;
-	name = arena_strdup(matrix->prover.out, deciding->info->name);
-	return hash_table_add_name(&matrix->prover.arena, &matrix->rule_names, name, name);
-}
-
-/* Whether the rule matches only some of the packets to its ports. */
-static bool is_conditional(const struct path_rule *one)
-{
-	if (!one || !one->rule)
-		return false;
-	for (int i = 0; i < DFW_FIELDS; i++)
-		if (one->rule->fields[i].nr)
-			return true;
-	return one->by_name || one->rule->times || !one->rule->traffic->any_source;
-}
-
-/* Removes a conditional rule that has decided, since a later one may allow the other packets.
- * Returns false if there is none. */
-static bool remove_conditional(struct counterexample *search)
-{
-	const struct path_rule *removed = search->deciding[DFW_IN];
-	struct path_rules *rules = &search->rules[0];
-	size_t nr_kept = 0;
-
-	if (!is_conditional(removed))
-		removed = search->deciding[DFW_OUT];
-	if (!is_conditional(removed))
-		return false;
-	list_for_each (one, rules)
-		if (one->rule != removed->rule || one->direction != removed->direction)
-			rules->items[nr_kept++] = *one;
-	rules->nr = nr_kept;
-	return true;
-}
-
-static void load_rules(struct counterexample *search, const struct rules_pair *pair)
-{
-	search->rules[0].nr = 0;
-	list_for_each (one, &pair->out->list)
-		*list_push(&search->arena, &search->rules[0]) = *one;
-	list_for_each (one, &pair->in->list)
-		*list_push(&search->arena, &search->rules[0]) = *one;
-}
-
-/* Adds the openings for a range of values that no rule tells apart. */
-static void search_range(struct matrix *matrix, const struct rules_pair *pair, struct range values,
-			 struct opening_list *found)
-{
-	struct counterexample *search = &matrix->prover.search;
-
-	if (pair->families == BOTH_FAMILIES)
-		search->is_v4 = values.low < DFW_L4_ICMP6;
-	else
-		search->is_v4 = pair->families == FAMILY_V4;
-	load_rules(search, pair);
-	while (counterexample_find_in(search, values)) {
-		search->work -= 8 * (int64_t)sizeof(struct opening);
-		*list_push(&matrix->prover.arena, found) =
-			(struct opening){values.low, values.high, name_of_deciding(matrix, DFW_OUT),
-					 name_of_deciding(matrix, DFW_IN)};
-		if (!remove_conditional(search))
-			break;
-	}
-}
-
-static int compare_borders(const void *a, const void *b)
-{
-	return COMPARE(*(const uint32_t *)a, *(const uint32_t *)b);
-}
-
-static struct opening_list *search_openings(struct matrix *matrix, const struct rules_pair *pair)
-{
-	struct opening_list *found = arena_new(&matrix->prover.arena, struct opening_list, 1);
-	struct counterexample *search = &matrix->prover.search;
-	struct u32_list borders = {};
-
-	*list_push(&search->arena, &borders) = value_protocols[0].low;
-	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
-		*list_push(&search->arena, &borders) = value_protocols[i].high + 1;
-	load_rules(search, pair);
-	list_for_each (one, &search->rules[0]) {
-		if (!one->rule || one->rule->traffic->any)
-			continue;
-		list_for_each (range, &one->rule->traffic->values) {
-			*list_push(&search->arena, &borders) = range->low;
-			*list_push(&search->arena, &borders) = range->high + 1;
-		}
-	}
-	search->work -= 32 * (int64_t)borders.nr;
-	list_sort(&borders, compare_borders);
-	for (size_t i = 1; i < borders.nr && search->work >= 0; i++)
-		if (borders.items[i - 1] != borders.items[i])
-			search_range(matrix, pair,
-				     (struct range){borders.items[i - 1], borders.items[i] - 1},
-				     found);
-	return found;
-}
-
-static const struct opening_list *openings_of(struct matrix *matrix, const struct rules_pair *pair)
-{
-	struct arena *arena = matrix->ends.arena;
-	struct opening_list *openings;
-
-	if (memcmp(pair, &matrix->last_pair, sizeof(*pair)) == 0)
-		return matrix->last_openings;
-	openings = hash_table_find(&matrix->openings_by_rules, pair, sizeof(*pair));
-	if (!openings)
-		openings = hash_table_add(arena, &matrix->openings_by_rules,
-					  arena_copy(arena, pair, sizeof(*pair)), sizeof(*pair),
-					  search_openings(matrix, pair));
-	matrix->last_pair = *pair;
-	matrix->last_openings = openings;
-	return openings;
-}
-
-/* ---- Pairs of ends --------------------------------------------------------------------------- */
-
-static void judge_pair(struct matrix *matrix, struct zone_end *from, struct zone_end *to,
-		       enum cell_doubt doubt)
-{
-	struct rules_pair pair = {.families = from->families & to->families};
-	const struct opening_list *openings;
-
-	pair.in = zone_ends_match(&matrix->ends, to, from, doubt != DOUBT_NONE);
-	if (!pair.in->may_allow)
-		return;
-	pair.out = zone_ends_match(&matrix->ends, from, to, doubt != DOUBT_NONE);
-	if (!pair.out->may_allow)
-		return;
-	openings = openings_of(matrix, &pair);
-	if (openings->nr)
-		add_cell_finding(matrix, cell_at(matrix, from->zone, to->zone), openings, doubt);
-}
-
-static enum cell_doubt doubt_of_pair(const struct zone_end *from, const struct zone_end *to)
-{
-	if (from->address == ADDRESS_ANY_OWN)
-		return DOUBT_FORGERY;
-	if (from->address == ADDRESS_LEARNED || to->address == ADDRESS_LEARNED)
-		return DOUBT_LEARNING;
-	return to->address == ADDRESS_PRESENT ? DOUBT_NONE : DOUBT_UNLISTED;
-}
-
-static void judge_receiver(struct matrix *matrix, struct zone_end *to)
-{
-	const struct zone_end anyone = {
-		.address = ADDRESS_ANY_OWN, .direction = DFW_OUT, .classes = to->classes};
-
-	if (!zone_ends_match(&matrix->ends, to, &anyone, true)->may_allow)
-		return;
-	list_for_each (from, &matrix->ends.of[DFW_OUT]) {
-		const enum cell_doubt doubt = doubt_of_pair(from, to);
-
-		if (matrix->prover.search.work-- < 0)
-			return;
-		if (!(from->families & to->families) || (!from->ruleset && !to->ruleset) ||
-		    (from->vport == to->vport && from->has_one_vport && to->has_one_vport))
-			continue;
-		judge_pair(matrix, from, to, doubt);
-		if (!doubt && matrix->ends.has_uncertain_members)
-			judge_pair(matrix, from, to, DOUBT_MEMBERS);
-	}
-}
-
-/* Charges the flow to each zone that has an address of its peer's kind. */
-static void judge_kept_flow(struct matrix *matrix, const struct kept_flow *flow)
-{
-	struct prover *prover = &matrix->prover;
-	const struct vport_rules *rules = hash_table_find_name(&prover->rules_by_name, flow->vport);
-	const struct address_kind kind = prover_address_kind(prover, &flow->remote);
-	struct opening_list *openings = arena_new(&prover->arena, struct opening_list, 1);
-	const struct range values = kept_flow_values(flow);
-	uint32_t zone;
-
-	if (!rules || !vport_in_space(&prover->vports[rules - prover->rules], prover->space.id))
-		return;
-	zone = matrix->question->zones.items[rules - prover->rules];
-	if (zone == ZONE_OUTSIDE)
-		return;
-	*list_push(&prover->arena, openings) = (struct opening){values.low, .high = values.high};
-	prover->search.work -= (int64_t)matrix->ends.of[DFW_OUT].nr;
-	list_for_each (peer, &matrix->ends.of[DFW_OUT]) {
-		if (memcmp(peer->classes, kind.classes, prover->tables.nr * sizeof(uint32_t)) != 0)
-			continue;
-		add_cell_finding(matrix,
-				 flow->inbound ? cell_at(matrix, peer->zone, zone)
-					       : cell_at(matrix, zone, peer->zone),
-				 openings, DOUBT_KEPT_FLOW);
-	}
-}
-
-static void judge_space(struct matrix *matrix, uint64_t space)
-{
-	struct prover *prover = &matrix->prover;
-
-	prover_sample_space(prover, space);
-	matrix->ends = (struct zone_ends){prover, matrix->question, .arena = &prover->space.arena};
-	matrix->openings_by_rules = (struct hash_table){};
-	matrix->last_pair = (struct rules_pair){};
-	zone_ends_list(&matrix->ends);
-	list_for_each (from, &matrix->ends.of[DFW_OUT])
-		matrix->zones[from->zone].has_senders = true;
-	list_for_each (to, &matrix->ends.of[DFW_IN])
-		if (prover->search.work >= 0)
-			judge_receiver(matrix, to);
-	list_for_each (flow, &prover->facts->kept)
-		if (prover->search.work >= 0)
-			judge_kept_flow(matrix, flow);
 }
 
 /* ---- Zones ----------------------------------------------------------------------------------- */
@@ -364,23 +110,23 @@ static void describe_zones(struct matrix *matrix)
 
 /* Whether a packet between the zones may pass no vport at all. */
 static bool have_unfiltered_pair(const struct matrix *matrix, const struct zone_facts *from,
-				 const struct zone_facts *to)
+				 const struct zone_facts *to, bool is_one_zone)
 {
 	const struct zone_facts *first_inside = &matrix->zones[first_zone_inside(matrix)];
 
-	if (from == to)
+	if (is_one_zone)
 		return to->nr_machines > 1;
 	return (from->nr_machines || from < first_inside) && (to->nr_machines || to < first_inside);
 }
 
 static enum cell_doubt doubt_of_zones(const struct matrix *matrix, const struct zone_facts *from,
-				      const struct zone_facts *to)
+				      const struct zone_facts *to, bool is_one_zone)
 {
 	if (matrix->prover.search.work < 0 || matrix->prover.timeline.cut)
 		return DOUBT_UNCHECKED;
 	if (from->doubt || to->doubt)
 		return MAX(from->doubt, to->doubt);
-	if (have_unfiltered_pair(matrix, from, to))
+	if (have_unfiltered_pair(matrix, from, to, is_one_zone))
 		return DOUBT_MACHINE;
 	list_for_each (sender, &from->samples)
 		list_for_each (receiver, &to->samples)
@@ -406,9 +152,10 @@ struct range_list openings_values(struct arena *arena, const struct opening_list
 static bool is_covered(const struct matrix_cell *cell, const struct range_list *open,
 		       const struct opening *opening)
 {
-	list_for_each (range, open)
-		if (range->low <= opening->low && opening->high <= range->high)
-			return true;
+	const size_t at = LOWER_BOUND(i, 0, open->nr, open->items[i].high < opening->high);
+
+	if (at < open->nr && open->items[at].low <= opening->low)
+		return true;
 	if (opening->low < DFW_L4_ICMP || opening->low >= DFW_L4_OTHER)
 		return false;
 	list_for_each (known, &cell->open)
@@ -418,8 +165,8 @@ static bool is_covered(const struct matrix_cell *cell, const struct range_list *
 	return false;
 }
 
-/* Adds the chain's openings under this doubt to the cell, each once. */
-static void collect_openings(struct arena *out, const struct cell_finding *finding,
+/* Adds the findings' openings under this doubt to the cell, each once. */
+static void collect_openings(struct arena *out, const struct cell_findings *findings,
 			     enum cell_doubt doubt, struct matrix_cell *cell)
 {
 	_cleanup_arena_ struct arena scratch = {};
@@ -427,10 +174,10 @@ static void collect_openings(struct arena *out, const struct cell_finding *findi
 	const struct range_list possible = openings_values(&scratch, &cell->possible);
 	struct hash_table seen = {};
 
-	for (; finding; finding = finding->key.earlier) {
-		if (finding->key.doubt != doubt)
+	list_for_each (finding, findings) {
+		if (finding->doubt != doubt)
 			continue;
-		list_for_each (one, finding->key.openings) {
+		list_for_each (one, finding->openings) {
 			if (hash_table_add(&scratch, &seen, one, sizeof(*one), one) != one)
 				continue;
 			if (doubt &&
@@ -442,44 +189,92 @@ static void collect_openings(struct arena *out, const struct cell_finding *findi
 	}
 }
 
-static const struct matrix_cell *summary_of(struct matrix *matrix, struct cell_finding *finding)
+static int compare_by_doubt(const void *a, const void *b)
+{
+	const struct cell_finding *left = a, *right = b;
+
+	if (left->doubt != right->doubt)
+		return COMPARE(left->doubt, right->doubt);
+	return COMPARE((uintptr_t)left->openings, (uintptr_t)right->openings);
+}
+
+static int compare_openings(const void *a, const void *b)
+{
+	const struct opening *left = a, *right = b;
+
+	if (left->low != right->low)
+		return COMPARE(left->low, right->low);
+	if (left->high != right->high)
+		return COMPARE(left->high, right->high);
+	if (left->in != right->in)
+		return strcmp(string_or(left->in, ""), string_or(right->in, ""));
+	return strcmp(string_or(left->out, ""), string_or(right->out, ""));
+}
+
+/* Returns the openings and the doubt of the findings in matrix->next. */
+static const struct matrix_cell *summarise_findings(struct matrix *matrix)
 {
 	static const struct matrix_cell nothing;
+	struct cell_findings *findings = &matrix->next;
+	struct arena *arena = &matrix->prover.arena;
+	struct matrix_cell *summary;
+	uint64_t key[2] = {0, 1};
 
-	if (!finding)
+	if (!findings->nr)
 		return &nothing;
-	if (finding->summary)
-		return finding->summary;
-	finding->summary = arena_new(&matrix->prover.arena, struct matrix_cell, 1);
-	for (enum cell_doubt doubt = DOUBT_NONE; doubt <= DOUBT_KEPT_FLOW; doubt++)
-		collect_openings(matrix->prover.out, finding, doubt, finding->summary);
-	return finding->summary;
+	list_sort(findings, compare_by_doubt);
+	list_for_each (finding, findings) {
+		const uintptr_t identity[] = {finding->doubt, (uintptr_t)finding->openings};
+
+		if (finding == findings->items || compare_by_doubt(finding - 1, finding) != 0)
+			hash_bytes_both(key, identity, sizeof(identity));
+	}
+	summary = hash_table_find(&matrix->summaries, key, sizeof(key));
+	if (summary)
+		return summary;
+	matrix->prover.search.work -= 8 * (int64_t)sizeof(*summary);
+	summary = arena_new(arena, struct matrix_cell, 1);
+	list_for_each (finding, findings)
+		if (finding == findings->items || finding[-1].doubt != finding->doubt)
+			collect_openings(matrix->prover.out, findings, finding->doubt, summary);
+	list_sort(&summary->open, compare_openings);
+	list_sort(&summary->possible, compare_openings);
+	return hash_table_add(arena, &matrix->summaries, arena_copy(arena, key, sizeof(key)),
+			      sizeof(key), summary);
 }
 
 /* Whether the zone is one of addresses, all of which belong to vports. */
 static bool is_taken_by_vports(const struct matrix *matrix, uint32_t zone)
 {
 	return zone >= ZONE_FIRST_NAMED && zone < first_zone_inside(matrix) &&
-	       !matrix->zones[zone].has_senders && matrix->prover.search.work >= 0;
+	       !matrix->pairs.has_senders[zone] && matrix->prover.search.work >= 0;
 }
 
-static bool has_path(const struct matrix *matrix, uint32_t from, uint32_t to)
+static bool has_path(const struct matrix *matrix, uint32_t from, uint32_t to, bool is_one_zone)
 {
 	if (MAX(from, to) < first_zone_inside(matrix))
 		return false;
-	if (from == to)
+	if (is_one_zone)
 		return matrix->zones[to].nr_vports > 1;
 	return !is_taken_by_vports(matrix, from) && !is_taken_by_vports(matrix, to);
 }
 
-static struct matrix_cell conclude_cell(struct matrix *matrix, uint32_t from, uint32_t to)
+/* Concludes a cell from the findings in matrix->next and those of the zones' cohorts. With
+ * `is_usual`, the zones stand for any two different ones of their types. */
+static struct matrix_cell conclude_cell(struct matrix *matrix, uint32_t from, uint32_t to,
+					bool is_usual)
 {
-	struct matrix_cell cell = *summary_of(matrix, *cell_at(matrix, from, to));
-	const enum cell_doubt of_zones =
-		doubt_of_zones(matrix, &matrix->zones[from], &matrix->zones[to]);
+	const bool is_one_zone = from == to && !is_usual;
+	struct matrix_cell cell;
+	enum cell_doubt of_zones;
 
-	if (!has_path(matrix, from, to))
+	matrix_pairs_of_cohorts(&matrix->pairs, from, to, is_usual, &matrix->prover.arena,
+				&matrix->next);
+	cell = *summarise_findings(matrix);
+	matrix->next.nr = 0;
+	if (!has_path(matrix, from, to, is_one_zone))
 		return (struct matrix_cell){from, to, .state = CELL_EMPTY};
+	of_zones = doubt_of_zones(matrix, &matrix->zones[from], &matrix->zones[to], is_one_zone);
 	cell.from = from;
 	cell.to = to;
 	if (of_zones) {
@@ -505,6 +300,34 @@ static bool same_cells(const struct matrix_cell *a, const struct matrix_cell *b)
 	       same_openings(&a->possible, &b->possible);
 }
 
+/* ---- Rows ------------------------------------------------------------------------------------ */
+
+/* Gives each zone the type of its row, for DFW_OUT, or of its column. */
+static void find_zone_types(struct matrix *matrix, enum dfw_direction direction)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct hash_table known = {};
+
+	for (uint32_t zone = 0; zone < matrix->question->nr_zones; zone++) {
+		const struct cohorts *cohorts = &matrix->pairs.cohorts[direction][zone];
+		struct zone_facts *facts = &matrix->zones[zone];
+		const uint32_t traits[] = {facts->doubt, facts->nr_machines > 0,
+					   zone < first_zone_inside(matrix),
+					   is_taken_by_vports(matrix, zone), (uint32_t)cohorts->nr};
+		uint32_t *type = &facts->types[direction];
+		uint64_t key[2] = {0, 1};
+
+		hash_bytes_both(key, traits, sizeof(traits));
+		hash_bytes_both(key, cohorts->items, cohorts->nr * sizeof(*cohorts->items));
+		list_for_each (sample, &facts->samples)
+			hash_bytes_both(key, (*sample)->spaces,
+					(*sample)->nr_spaces * sizeof(*(*sample)->spaces));
+		if (hash_table_number(&scratch, &known, key, sizeof(key), type))
+			list_push(&matrix->prover.arena, &matrix->types[direction])->example = zone;
+		matrix->types[direction].items[*type].nr_zones++;
+	}
+}
+
 /* Returns the cell of the majority if there is one (Boyer and Moore's vote), or else any. */
 static struct matrix_cell usual_cell(const struct matrix_cell *row, size_t nr)
 {
@@ -522,32 +345,117 @@ static struct matrix_cell usual_cell(const struct matrix_cell *row, size_t nr)
 	return *leader;
 }
 
-static void list_cell(struct matrix *matrix, struct matrix_cell cell)
+static void list_cell(struct matrix *matrix, struct matrix_cell_list *list, struct matrix_cell cell)
 {
-	*list_push(matrix->prover.out, matrix->result) = cell;
+	*list_push(matrix->prover.out, list) = cell;
 	matrix->nr_listed += 1 + cell.open.nr + cell.possible.nr;
 }
 
-/* `row` is scratch memory. */
-static void list_row(struct matrix *matrix, uint32_t from, struct matrix_cell *row)
+static bool is_result_full(const struct matrix *matrix)
 {
-	const uint32_t nr = matrix->question->nr_zones;
-	const bool is_whole = !matrix->question->is_sparse;
-	struct matrix_cell usual;
+	return matrix->nr_listed >=
+	       MAX_LISTED + LISTED_PER_ZONE * (size_t)matrix->question->nr_zones;
+}
+
+/* Adds a usual row with these cells, which are `nr` of the zones. Returns its number. */
+static uint32_t list_usual_row(struct matrix *matrix, const struct matrix_cell *row, size_t nr)
+{
+	struct matrix_cell usual = usual_cell(row, nr);
+	const uint32_t number = matrix->result->nr_usual_rows++;
 
 	for (uint32_t to = 0; to < nr; to++) {
-		if (matrix->nr_listed < MAX_LISTED)
-			row[to] = conclude_cell(matrix, from, to);
-		else
-			row[to] = (struct matrix_cell){from, to, .doubt = DOUBT_UNCHECKED};
+		struct matrix_cell cell = row[to];
+
+		cell.from = number;
+		cell.to = to;
+		if (!same_cells(&cell, &usual))
+			list_cell(matrix, &matrix->result->usual, cell);
 	}
-	usual = usual_cell(row, nr);
+	usual.from = number;
 	usual.to = MATRIX_OTHER_ZONES;
-	for (uint32_t to = 0; to < nr; to++)
-		if (is_whole || !same_cells(&row[to], &usual))
-			list_cell(matrix, row[to]);
-	if (!is_whole)
-		list_cell(matrix, usual);
+	list_cell(matrix, &matrix->result->usual, usual);
+	return number;
+}
+
+/* Spreads the type's cells to `row`, which has one for each zone. */
+static void spread_type(struct matrix *matrix, const struct zone_type *type,
+			struct matrix_cell *row)
+{
+	matrix->prover.search.work -= 4 * (int64_t)matrix->question->nr_zones;
+	for (uint32_t to = 0; to < matrix->question->nr_zones; to++)
+		row[to] = type->cells[matrix->zones[to].types[DFW_IN]];
+}
+
+static void conclude_type(struct matrix *matrix, struct zone_type *type)
+{
+	const size_t nr = matrix->types[DFW_IN].nr;
+
+	matrix->prover.search.work -= (int64_t)(8 * nr * sizeof(*type->cells));
+	type->cells = arena_new(&matrix->prover.arena, struct matrix_cell, nr);
+	for (size_t i = 0; i < nr; i++)
+		type->cells[i] = conclude_cell(matrix, type->example,
+					       matrix->types[DFW_IN].items[i].example, true);
+}
+
+static uint32_t usual_row_of_type(struct matrix *matrix, struct zone_type *type,
+				  struct matrix_cell *row)
+{
+	if (!type->is_listed) {
+		spread_type(matrix, type, row);
+		type->usual_row = list_usual_row(matrix, row, matrix->question->nr_zones);
+	}
+	type->is_listed = true;
+	return type->usual_row;
+}
+
+/* Returns the cells of a zone that differ from those of its type. Its own cell always may. */
+static struct matrix_cell_list conclude_exceptions(struct matrix *matrix, struct arena *arena,
+						   uint32_t from, const struct zone_type *type)
+{
+	const struct cell_findings *all = &matrix->pairs.findings;
+	size_t at = LOWER_BOUND(i, 0, all->nr, all->items[i].from < from);
+	const size_t end = LOWER_BOUND(i, at, all->nr, all->items[i].from <= from);
+	struct matrix_cell_list cells = {};
+	uint32_t own = from; /* until that cell is done */
+
+	while (at < end || own == from) {
+		const uint32_t to = at < end ? MIN(all->items[at].to, own) : own;
+		struct matrix_cell cell;
+
+		for (; at < end && all->items[at].to == to; at++)
+			if (all->items[at].openings)
+				*list_push(&matrix->prover.arena, &matrix->next) = all->items[at];
+		if (to == from)
+			own = MATRIX_OTHER_ZONES;
+		cell = conclude_cell(matrix, from, to, false);
+		if (!same_cells(&cell, &type->cells[matrix->zones[to].types[DFW_IN]]))
+			*list_push(arena, &cells) = cell;
+	}
+	return cells;
+}
+
+/* Returns the number of the zone's usual row. `row` is scratch memory. */
+static uint32_t list_row(struct matrix *matrix, uint32_t from, struct matrix_cell *row)
+{
+	static const struct matrix_cell unchecked = {.doubt = DOUBT_UNCHECKED};
+	struct zone_type *type = &matrix->types[DFW_OUT].items[matrix->zones[from].types[DFW_OUT]];
+	_cleanup_arena_ struct arena scratch = {};
+	struct matrix_cell_list exceptions;
+
+	if (is_result_full(matrix) || (!type->cells && matrix->prover.search.work < -MATRIX_WORK))
+		return list_usual_row(matrix, &unchecked, 1);
+	if (!type->cells)
+		conclude_type(matrix, type);
+	exceptions = conclude_exceptions(matrix, &scratch, from, type);
+	if (type->nr_zones > 1 && exceptions.nr <= matrix->question->nr_zones / 2) {
+		list_for_each (cell, &exceptions)
+			list_cell(matrix, &matrix->result->cells, *cell);
+		return usual_row_of_type(matrix, type, row);
+	}
+	spread_type(matrix, type, row);
+	list_for_each (cell, &exceptions)
+		row[cell->to] = *cell;
+	return list_usual_row(matrix, row, matrix->question->nr_zones);
 }
 
 static int fill_matrix(void *data)
@@ -571,25 +479,101 @@ static int fill_matrix(void *data)
 	prover->search = (struct counterexample){
 		.timeline = &prover->timeline, .assertion = &drop_all, .work = MATRIX_WORK};
 	matrix->zones = arena_new(&prover->arena, struct zone_facts, nr);
-	matrix->cells = arena_new(&prover->arena, struct cell_finding *, nr * nr);
+	matrix_pairs_init(&matrix->pairs, prover, matrix->question);
 	describe_zones(matrix);
 	while ((space = regions_space_after(prover->tables.items[0], prover->vports, space)))
-		judge_space(matrix, space);
-	for (uint32_t from = 0; from < nr; from++)
-		list_row(matrix, from, row);
+		matrix_pairs_judge(&matrix->pairs, space);
+	matrix_pairs_finish(&matrix->pairs);
+	find_zone_types(matrix, DFW_OUT);
+	find_zone_types(matrix, DFW_IN);
+	for (uint32_t from = 0; from < nr; from++) {
+		const uint32_t usual_row = list_row(matrix, from, row);
+
+		*list_push(prover->out, &matrix->result->usual_rows) = usual_row;
+	}
 	return 0;
 }
 
 int policy_matrix(const struct compile_inputs *variants, const struct proof_facts *facts,
 		  const struct matrix_question *question, struct arena *arena,
-		  struct matrix_cell_list *cells, struct policy_errors *errors)
+		  struct matrix_result *result, struct policy_errors *errors)
 {
 	struct matrix matrix = {
 		.prover = {.variants = variants, .facts = facts, .out = arena, .errors = errors},
 		.question = question,
-		.result = cells};
+		.result = result};
 	const int r = arena_try(fill_matrix, &matrix);
 
 	prover_free(&matrix.prover);
 	return r;
+}
+
+/* ---- Reading the result ---------------------------------------------------------------------- */
+
+static bool comes_before(const struct matrix_cell *cell, uint32_t from, uint32_t to)
+{
+	return cell->from < from || (cell->from == from && cell->to < to);
+}
+
+struct matrix_cell_list matrix_row(const struct matrix_cell_list *cells, uint32_t from)
+{
+	const size_t first = LOWER_BOUND(i, 0, cells->nr, cells->items[i].from < from);
+	const size_t end = LOWER_BOUND(i, first, cells->nr, cells->items[i].from <= from);
+
+	if (first == end)
+		return (struct matrix_cell_list){};
+	return (struct matrix_cell_list){&cells->items[first], .nr = end - first};
+}
+
+static const struct matrix_cell *find_cell(const struct matrix_cell_list *cells, uint32_t from,
+					   uint32_t to)
+{
+	const size_t at = LOWER_BOUND(i, 0, cells->nr, comes_before(&cells->items[i], from, to));
+
+	if (at < cells->nr && cells->items[at].from == from && cells->items[at].to == to)
+		return &cells->items[at];
+	return NULL;
+}
+
+struct matrix_cell matrix_usual_cell(const struct matrix_result *result, uint32_t from, uint32_t to)
+{
+	const uint32_t row = result->usual_rows.items[from];
+	const struct matrix_cell *listed = find_cell(&result->usual, row, to);
+
+	if (listed)
+		return *listed;
+	return *find_cell(&result->usual, row, MATRIX_OTHER_ZONES);
+}
+
+struct matrix_cell matrix_cell_at(const struct matrix_result *result, uint32_t from, uint32_t to)
+{
+	const struct matrix_cell *own = find_cell(&result->cells, from, to);
+
+	return own ? *own : matrix_usual_cell(result, from, to);
+}
+
+/* Whether the cells are in their order, and have zones as columns. */
+static bool are_cells_valid(const struct matrix_cell_list *cells, uint32_t nr_rows,
+			    uint32_t nr_zones, bool are_usual)
+{
+	list_for_each (cell, cells) {
+		const bool is_rest = are_usual && cell->to == MATRIX_OTHER_ZONES;
+
+		if (cell->from >= nr_rows || (cell->to >= nr_zones && !is_rest) ||
+		    (cell != cells->items && !comes_before(cell - 1, cell->from, cell->to)))
+			return false;
+	}
+	return true;
+}
+
+bool matrix_result_is_valid(const struct matrix_result *result, uint32_t nr_zones)
+{
+	if (result->usual_rows.nr != nr_zones ||
+	    !are_cells_valid(&result->cells, nr_zones, nr_zones, false) ||
+	    !are_cells_valid(&result->usual, result->nr_usual_rows, nr_zones, true))
+		return false;
+	list_for_each (row, &result->usual_rows)
+		if (!find_cell(&result->usual, *row, MATRIX_OTHER_ZONES))
+			return false;
+	return true;
 }

@@ -57,7 +57,6 @@ RECORD_DECLARE(outside_zone, OUTSIDE_ZONE_FIELDS);
 	F(u32, nr_zones, VIEWER, "the number of zones")                                          \
 	F(u32_list, zones, VIEWER, "each vport's zone; in ZONE_OUTSIDE its rules are not asked") \
 	F(outside_zone_list, outside, VIEWER, "further zones of addresses, which may overlap")   \
-	F(boolean, is_sparse, VIEWER, "list the most common cell of each row only once")         \
 	F(string_list, unenforced, VIEWER, "the vports that may not enforce the policy")
 RECORD_DECLARE(matrix_question, MATRIX_QUESTION_FIELDS);
 
@@ -77,10 +76,28 @@ RECORD_DECLARE(opening, OPENING_FIELDS);
 	F(opening_list, possible, VIEWER, "what else may pass, if the doubt is about rules")
 RECORD_DECLARE(matrix_cell, MATRIX_CELL_FIELDS);
 
-/* Lists the cells row by row, in the arena. Returns as policy_prove(). */
+/* A zone's row is one of the usual rows, apart from its own cells. Both lists are sorted. */
+#define MATRIX_RESULT_FIELDS(F)                                                                 \
+	F(matrix_cell_list, cells, VIEWER, "the zones' own cells")                              \
+	F(matrix_cell_list, usual, VIEWER, "the usual rows; each ends with MATRIX_OTHER_ZONES") \
+	F(u32, nr_usual_rows, VIEWER, "their number")                                           \
+	F(u32_list, usual_rows, VIEWER, "each zone's usual row")
+RECORD_DECLARE(matrix_result, MATRIX_RESULT_FIELDS);
+
+/* Fills the zeroed result, in the arena. Returns as policy_prove(). */
 int policy_matrix(const struct compile_inputs *variants, const struct proof_facts *facts,
 		  const struct matrix_question *question, struct arena *arena,
-		  struct matrix_cell_list *cells, struct policy_errors *errors);
+		  struct matrix_result *result, struct policy_errors *errors);
+
+/* Whether a result that a sandbox has sent is safe for the following functions. */
+bool matrix_result_is_valid(const struct matrix_result *result, uint32_t nr_zones);
+/* Return the cell between two zones, and the one that the first zone's usual row has there. `to`
+ * may be MATRIX_OTHER_ZONES. The cell's own `from` and `to` mean nothing. */
+struct matrix_cell matrix_cell_at(const struct matrix_result *result, uint32_t from, uint32_t to);
+struct matrix_cell matrix_usual_cell(const struct matrix_result *result, uint32_t from,
+				     uint32_t to);
+/* Returns the part of a sorted list that has one row. */
+struct matrix_cell_list matrix_row(const struct matrix_cell_list *cells, uint32_t from);
 
 /* Returns the zones of an address that no vport has, in the arena. There is at least one. */
 struct u32_list matrix_zones_of(struct arena *arena, const struct matrix_question *question,

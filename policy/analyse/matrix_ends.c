@@ -8,7 +8,9 @@
 #include "common/base/hash.h"
 #include "policy/analyse/boxes.h"
 #include "policy/analyse/lookup.h"
+#include "policy/analyse/narrowing.h"
 #include "policy/compile/compile.h"
+#include "policy/language/text_write.h"
 
 #define STEPS_PER_LIST 64
 #define ANY_INSIDE     UINT32_MAX /* in keys, for the zone of an end that has a vport */
@@ -82,7 +84,7 @@ static bool names_addresses(const struct compiler *compiler, const struct operan
 static void add_zone_end(struct zone_ends *ends, enum dfw_direction direction, struct zone_end end)
 {
 	struct prover *prover = ends->prover;
-	uint64_t key[2] = {};
+	uint64_t key[2] = {0, 1};
 	uint64_t traits[] = {end.zone, end.address, end.is_private, end.vport != NULL, 0};
 	struct zone_end *known;
 	uint32_t id;
@@ -99,8 +101,12 @@ static void add_zone_end(struct zone_ends *ends, enum dfw_direction direction, s
 	traits[4] = (uintptr_t)end.ruleset;
 	hash_bytes_both(key, traits, sizeof(traits));
 	hash_bytes_both(key, end.classes, prover->tables.nr * sizeof(*end.classes));
-	if (end.address == ADDRESS_LEARNED && end.vport && prover->space.classes.of_vport)
-		key[0] ^= prover->space.classes.of_vport[end.vport - prover->vports];
+	if (end.address == ADDRESS_LEARNED && end.vport && prover->space.classes.of_vport) {
+		const uint32_t class = prover->space.classes.of_vport[end.vport - prover->vports];
+
+		key[0] ^= class;
+		end.selection = ends->selections[class];
+	}
 	if (hash_table_number(ends->arena, &ends->by_key[direction], key, sizeof(key), &id))
 		*list_push(ends->arena, &ends->of[direction]) = end;
 	known = &ends->of[direction].items[id];
@@ -239,6 +245,9 @@ static void add_released_addresses(struct zone_ends *ends, struct zone_end end)
 		if (classes->addresses.items[i].owners.nr)
 			continue;
 		ends->zones_of_class[i] = zones_of_outside(ends, example);
+		list_for_each (zone, &ends->zones_of_class[i])
+			classes->addresses.items[i].traits =
+				hash_word(classes->addresses.items[i].traits, *zone + 1);
 		end.families = addr_is_v4(example) ? FAMILY_V4 : FAMILY_V6;
 		list_for_each (zone, &ends->zones_of_class[i]) {
 			end.zone = *zone;
@@ -302,6 +311,46 @@ static void survey_rules(struct zone_ends *ends, const struct compiler *compiler
 	}
 }
 
+static bool tells_vports_apart(const struct operand_list *list)
+{
+	list_for_each (operand, list) {
+		if (operand_is_selector(operand))
+			return true;
+		if (operand->kind == OPERAND_GROUP && !group_is_internet(operand->group) &&
+		    (operand->group->has_vports || operand->group->excepts_vports))
+			return true;
+	}
+	return false;
+}
+
+static void add_mixed_list(struct narrowing *narrowing, const struct compiler *compiler,
+			   size_t variant, const struct operand_list *list)
+{
+	if (names_addresses(compiler, list) && tells_vports_apart(list))
+		narrowing_add_list(narrowing, variant, list);
+}
+
+/* Fills ends->selections. */
+static void find_selections(struct zone_ends *ends)
+{
+	const struct equivalence *classes = &ends->prover->space.classes;
+	_cleanup_narrowing_ struct narrowing narrowing = {classes, .arena = ends->arena};
+
+	if (!classes->vports.nr)
+		return;
+	for (size_t variant = 0; variant + 1 < ends->prover->tables.nr; variant++) {
+		const struct compiler *compiler = ends->prover->tables.items[variant + 1]->compiler;
+
+		for (size_t i = 0; i < compiler->nr_rules; i++) {
+			add_mixed_list(&narrowing, compiler, variant, &compiler->rules[i]->from);
+			add_mixed_list(&narrowing, compiler, variant, &compiler->rules[i]->to);
+		}
+	}
+	ends->selections = arena_new(ends->arena, uint64_t, classes->vports.nr);
+	list_for_each (vport, &classes->vports)
+		ends->selections[(*vport)->index] = narrowing_of_vport(&narrowing, *vport);
+}
+
 void zone_ends_list(struct zone_ends *ends)
 {
 	struct prover *prover = ends->prover;
@@ -310,6 +359,7 @@ void zone_ends_list(struct zone_ends *ends)
 
 	for (size_t i = 1; i < prover->tables.nr; i++)
 		survey_rules(ends, prover->tables.items[i]->compiler);
+	find_selections(ends);
 	add_outside(ends, end);
 	for (size_t i = 0; i < ends->question->zones.nr; i++) {
 		const struct compiled_vport *compiled = prover->rules[i].compiled;
@@ -337,52 +387,92 @@ enum match { MATCH_NEVER = 1, MATCH_ALWAYS = 2, MATCH_MAYBE = MATCH_NEVER | MATC
 /* One end of a rule. */
 struct rule_side {
 	const struct compiler *compiler;
+	size_t variant;
 	const struct operand_list *list;
 	bool is_remote;
 	bool compares;	/* it is the remote end of a rule with `same` or `different` */
 	bool in_tables; /* they say that it matches the end's class */
 };
 
-static bool tells_vports_apart(const struct operand_list *list)
-{
-	list_for_each (operand, list) {
-		if (operand_is_selector(operand))
-			return true;
-		if (operand->kind == OPERAND_GROUP && !group_is_internet(operand->group) &&
-		    (operand->group->has_vports || operand->group->excepts_vports))
-			return true;
-	}
-	return false;
-}
-
 static bool may_come_to_have(const struct zone_ends *ends, const struct zone_end *end,
 			     const struct equivalent_addresses *address)
 {
-	const ptrdiff_t class = address - ends->prover->space.classes.addresses.items;
-
 	if (end->vport)
 		return address->is_learnable;
-	list_for_each (zone, &ends->zones_of_class[class])
+	list_for_each (zone, &ends->zones_of_class[address->index])
 		if (*zone == end->zone)
 			return true;
 	return false;
 }
 
+/* The kinds of addresses that lists with the same text tell apart. */
+struct learned_addresses {
+	struct u32_list classes;
+};
+
+static const char *text_of_side(struct arena *arena, const struct rule_side *side)
+{
+	struct memory_stream stream;
+
+	fprintf(memory_stream_open(&stream), "%zu", side->variant);
+	list_for_each (operand, side->list)
+		fprintf(stream.out, "\n%s %d %p", model_operand_text(arena, operand),
+			operand->with_machines, (const void *)operand->within);
+	return memory_stream_close(&stream, arena);
+}
+
+static const struct learned_addresses *addresses_of_side(struct zone_ends *ends,
+							 const struct rule_side *side)
+{
+	struct learned_addresses *found =
+		hash_table_find(&ends->learned_by_list, &side->list, sizeof(side->list));
+	const struct equivalence *classes = &ends->prover->space.classes;
+	_cleanup_arena_ struct arena scratch = {};
+	_cleanup_narrowing_ struct narrowing narrowing = {classes, &scratch,
+							  .ignores_vports = true};
+	const char *text;
+
+	if (found)
+		return found;
+	text = text_of_side(&scratch, side);
+	found = hash_table_find_name(&ends->learned_by_text, text);
+	if (!found) {
+		struct equivalence kinds = {};
+
+		if (classes->vports.nr) {
+			narrowing_add_list(&narrowing, side->variant, side->list);
+			kinds = narrowing_result(&narrowing);
+		}
+		found = arena_new(ends->arena, struct learned_addresses, 1);
+		list_for_each (address, &kinds.addresses)
+			if (!address->owners.nr)
+				*list_push(ends->arena, &found->classes) = address->index;
+		ends->prover->search.work -= (int64_t)narrowing.addresses.nr;
+		hash_table_add_name(ends->arena, &ends->learned_by_text,
+				    arena_strdup(ends->arena, text), found);
+	}
+	return hash_table_add(ends->arena, &ends->learned_by_list,
+			      arena_copy(ends->arena, &side->list, sizeof(side->list)),
+			      sizeof(side->list), found);
+}
+
 static enum match try_learned(const struct zone_ends *ends, const struct rule_side *side,
-			      const struct zone_end *end)
+			      const struct learned_addresses *addresses, const struct zone_end *end)
 {
 	struct prover *prover = ends->prover;
 	struct evaluator evaluator = {side->compiler->policy, .has_member = equivalence_has_member};
 	_cleanup_arena_ struct arena arena = {};
 	enum match match = 0;
 
-	list_for_each (address, &prover->space.classes.addresses) {
+	list_for_each (class, &addresses->classes) {
+		const struct equivalent_addresses *address =
+			&prover->space.classes.addresses.items[*class];
 		struct subject *subject;
 
 		if (!may_come_to_have(ends, end, address))
 			continue;
 		evaluator.data = address;
-		evaluator.steps += 16 + evaluator.policy->groups.nr / 16;
+		evaluator.steps += 16;
 		subject = evaluate_subject(&arena, &evaluator, &address->example);
 		if (end->vport)
 			evaluate_add_owner(&arena, subject, end->vport);
@@ -390,25 +480,23 @@ static enum match try_learned(const struct zone_ends *ends, const struct rule_si
 		if (match == MATCH_MAYBE)
 			break;
 	}
-	prover->search.work -= (int64_t)(evaluator.steps + prover->space.classes.addresses.nr);
+	prover->search.work -= (int64_t)(evaluator.steps + addresses->classes.nr);
 	return match ? match : MATCH_NEVER;
 }
 
 static enum match match_learned(struct zone_ends *ends, const struct rule_side *side,
 				const struct zone_end *end)
 {
-	uintptr_t key[] = {(uintptr_t)side->list, end->vport ? ANY_INSIDE : end->zone, 0};
+	const struct learned_addresses *addresses = addresses_of_side(ends, side);
+	const uint64_t key[] = {(uintptr_t)addresses, end->vport ? ANY_INSIDE : end->zone,
+				end->selection};
 	enum match *match;
 
-	if (end->vport && tells_vports_apart(side->list)) {
-		key[2] = (uintptr_t)end->vport;
-		ends->depends_on_vport |= side->is_remote;
-	}
 	match = hash_table_find(&ends->learned_matches, key, sizeof(key));
 	if (match)
 		return *match;
 	match = arena_new(ends->arena, enum match, 1);
-	*match = try_learned(ends, side, end);
+	*match = try_learned(ends, side, addresses, end);
 	hash_table_add(ends->arena, &ends->learned_matches,
 		       arena_copy(ends->arena, key, sizeof(key)), sizeof(key), match);
 	return *match;
@@ -462,17 +550,20 @@ static void list_matching(struct zone_ends *ends, const struct zone_end *local,
 	const bool is_foreign = local->address == ADDRESS_ANY_FOREIGN;
 	const size_t nr = ruleset->header.nr_rules;
 	const bool in = local->direction == DFW_IN;
-	uint64_t of_local[ROW_WORDS] = {}, of_peer[ROW_WORDS] = {};
+	uint64_t of_local[ROW_WORDS], of_peer[ROW_WORDS];
 	const struct tier *may_be_passed = NULL;
 
+	memset(of_local, 0, (nr / 64 + 1) * sizeof(*of_local));
+	memset(of_peer, 0, (nr / 64 + 1) * sizeof(*of_peer));
 	ruleset_add_row(ruleset, is_foreign ? DFW_DIM_LOCAL_FOREIGN : DFW_DIM_LOCAL_OWN,
 			local->classes[local->tables], of_local);
 	ruleset_add_row(ruleset, DFW_DIM_REMOTE, peer->classes[local->tables], of_peer);
 	ends->prover->search.work -= STEPS_PER_LIST + (int64_t)nr;
 	for (size_t i = 0; i < nr; i++) {
 		const struct dfw_rule_info *info = &ruleset->rules[i];
-		struct rule_side near = {compiler, .in_tables = bitmap_test(of_local, i)};
-		struct rule_side far = {compiler, .is_remote = true,
+		struct rule_side near = {compiler, local->tables - 1,
+					 .in_tables = bitmap_test(of_local, i)};
+		struct rule_side far = {compiler, local->tables - 1, .is_remote = true,
 					.in_tables = bitmap_test(of_peer, i)};
 		const struct rule *rule;
 		enum match here, there;
@@ -509,7 +600,7 @@ static void list_matching(struct zone_ends *ends, const struct zone_end *local,
 static const struct matching_rules *share_matching(struct zone_ends *ends)
 {
 	struct matching_rules *rules;
-	uint64_t key[2] = {};
+	uint64_t key[2] = {0, 1};
 
 	list_for_each (one, &ends->next) {
 		const uint64_t identity[] = {(uintptr_t)one->rule, one->direction, one->by_name};
@@ -529,6 +620,17 @@ static const struct matching_rules *share_matching(struct zone_ends *ends)
 			      sizeof(key), rules);
 }
 
+uint64_t zone_end_traits(const struct zone_end *end)
+{
+	uint64_t traits[] = {end->zone, end->address, end->is_private, end->selection};
+
+	if (end->vport)
+		traits[0] = ANY_INSIDE;
+	else if (end->address != ADDRESS_LEARNED)
+		traits[0] = MIN(end->zone, ZONE_FIRST_NAMED);
+	return hash_bytes(0, traits, sizeof(traits));
+}
+
 const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone_end *local,
 					     const struct zone_end *peer, bool at_worst)
 {
@@ -540,18 +642,14 @@ const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone
 		return &not_asked;
 	memset(&key, 0, sizeof(key));
 	key.row = ruleset_row_ref(local->ruleset, DFW_DIM_REMOTE, peer->classes[local->tables]);
-	key.traits = peer->vport ? ANY_INSIDE : peer->zone;
-	key.traits = key.traits << 4 | peer->address << 2 | peer->is_private << 1 | at_worst;
+	key.traits = zone_end_traits(peer) << 1 | at_worst;
 	if (local->last_rules && memcmp(&key, &local->last_peer, sizeof(key)) == 0)
 		return local->last_rules;
 	rules = hash_table_find(&local->rules_by_peer, &key, sizeof(key));
 	if (!rules) {
 		ends->next.nr = 0;
-		ends->depends_on_vport = false;
 		list_matching(ends, local, peer, at_worst);
 		rules = share_matching(ends);
-		if (ends->depends_on_vport)
-			return rules;
 		hash_table_add(ends->arena, &local->rules_by_peer,
 			       arena_copy(ends->arena, &key, sizeof(key)), sizeof(key),
 			       (void *)rules);

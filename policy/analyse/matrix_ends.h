@@ -34,6 +34,8 @@ struct zone_end {
 	const struct policy_vport *vport;	/* an example; NULL for outside addresses */
 	const struct compiled_ruleset *ruleset; /* NULL if no rules are asked here */
 	size_t tables;				/* those of `ruleset` */
+	/* For a learned address: a hash of the vport's selectors in lists with addresses. */
+	uint64_t selection;
 	struct peer_key {
 		struct dfw_row_ref row;
 		uint64_t traits;
@@ -51,10 +53,11 @@ struct zone_ends {
 	bool has_uncertain_members; /* some rule has host names or an open group */
 	bool has_address_rules;
 	struct u32_list *zones_of_class; /* for each of prover.space.classes.addresses */
+	uint64_t *selections; /* zone_end.selection, for each of prover.space.classes.vports */
 	struct hash_table by_key[DFW_DIRECTIONS], learned_matches;
-	struct hash_table lists; /* all struct matching_rules */
-	struct path_rules next;	 /* the list that is being made */
-	bool depends_on_vport;	 /* that list holds only for the peer's own vport */
+	struct hash_table learned_by_list, learned_by_text; /* of struct learned_addresses */
+	struct hash_table lists;			    /* all struct matching_rules */
+	struct path_rules next;				    /* the list that is being made */
 };
 
 /* Returns the input with an assertion for each of question->outside in place of its own, and with a
@@ -64,6 +67,8 @@ struct compile_input zone_ends_prepare(struct arena *arena, const struct matrix_
 				       struct compile_input input);
 /* Lists the ends in the prover's current address space. */
 void zone_ends_list(struct zone_ends *ends);
+/* Returns a hash of all that a peer's rules see of the end, apart from its classes. */
+uint64_t zone_end_traits(const struct zone_end *end);
 /* Returns the rules of `local` for the packets with `peer`. With `at_worst`, host names and open
  * groups may have any member. */
 const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone_end *local,

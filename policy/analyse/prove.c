@@ -3,9 +3,6 @@
  * counterexample. Addresses with the same classes in all compiled tables are decided alike, as are
  * vports with the same rule sets, so a few of each kind stand for all.
  *
- * The assertions' `from` and `to` are compiled as the rules of a further policy, the selectors. Its
- * tables tell which addresses and vports they mean, exactly as for a rule.
- *
  * An assertion that no rule breaks is still unproven if there is a doubt: a way in which one of its
  * packets may get around the rules as they are known. */
 #include <netinet/in.h>
@@ -13,6 +10,7 @@
 #include "common/base/addr.h"
 #include "policy/analyse/boxes.h"
 #include "policy/analyse/counterexample.h"
+#include "policy/analyse/fixed_tables.h"
 #include "policy/analyse/learning.h"
 #include "policy/analyse/lookup.h"
 #include "policy/analyse/prover.h"
@@ -20,12 +18,13 @@
 #include "policy/compile/compile.h"
 #include "policy/language/build.h"
 #include "policy/language/text_write.h"
+#include "policy/tag_values.h"
 #include "common/base/util.h"
 
 #define MAX_WORK      400000000 /* steps for all assertions: a few seconds */
 #define LEARNING_WORK 400000000 /* likewise for what may be learned */
 #define STEPS_PER_END 16
-#define ANY_VPORT_ID  1 /* the first selector; the two of each assertion follow */
+#define LONG_LIST     256 /* ends */
 
 ENUM_DEFINE(assertion_outcome, [ASSERTION_EMPTY] = "empty", [ASSERTION_HOLDS] = "holds",
 	    [ASSERTION_UNPROVEN] = "unproven", [ASSERTION_UNKNOWN] = "unknown",
@@ -52,9 +51,22 @@ struct path_end {
 	const struct policy_vport *machine; /* the machine outside that has an outside address */
 };
 
+/* The senders of one kind of address, whom a receiver's rules cannot tell apart. */
+struct sender_kind {
+	LIST_OF(const struct path_end *);
+};
+
+struct sender_kinds {
+	LIST_OF(struct sender_kind) list;
+	struct hash_table numbers;
+	struct class_index index;
+};
+
 struct path_ends {
 	enum dfw_direction direction;
-	uint32_t selector;
+	const struct selector *selector;
+	const struct rule *assertion; /* the one for which they were listed */
+	struct arena arena;
 	LIST_OF(struct path_end) list;
 	struct hash_table by_kind;
 	struct hash_table by_foreign_kind;
@@ -62,59 +74,39 @@ struct path_ends {
 	uint32_t values; /* from number_values(), for the vport that is being added */
 	/* one of the selected vports with each cause for doubt, or NULL */
 	const struct policy_vport *monitored, *hiding_flows;
+	bool has_forged;
+	/* For senders: their kinds in each family, from index_senders(). */
+	struct sender_kinds *kinds;
+	bool has_unknown_rules;
 };
 
 /* ---- Compiling ------------------------------------------------------------------------------- */
 
-/* The rule tests the remote address inbound, and the vport itself outbound. */
-static void add_selector(struct prover *prover, struct operand_list operands)
-{
-	static const struct traffic any = {.any = true, .any_source = true, .portless = true};
-	struct tier *tier = prover->selectors.tiers.items[0];
-	const struct rule rule = {.name = "",
-				  .tier = tier,
-				  .id = ANY_VPORT_ID + (uint32_t)tier->rules.nr,
-				  .action = DFW_ACTION_DROP,
-				  .from = operands,
-				  .traffic = &any};
-
-	*list_push(&prover->arena, &tier->rules) = arena_copy(&prover->arena, &rule, sizeof(rule));
-	prover->selectors.rules = prover->selectors.rules_by_id = tier->rules.items;
-	prover->selectors.nr_rules = tier->rules.nr;
-}
-
 static int add_tables(struct prover *prover, const struct compile_input *input)
 {
-	return policy_admit((struct policy *)input->policy, input->vports, input->nr_vports,
-			    input->members, input->nr_members, NULL,
-			    list_push(&prover->arena, &prover->tables), prover->errors);
+	return fixed_tables_compile(input, list_push(&prover->arena, &prover->tables),
+				    prover->errors);
 }
 
 static int compile_selectors(struct prover *prover, struct compile_input input)
 {
-	static struct operand any_vport = {.kind = OPERAND_ANY_VPORT, .with_machines = true};
-	struct tier *tiers = arena_new(&prover->arena, struct tier, 2);
+	int r;
 
-	tiers[1].name = "assert";
-	prover->selectors = (struct policy){.groups = input.policy->groups,
-					    .groups_by_name = input.policy->groups_by_name,
-					    .first = &tiers[0]};
-	*list_push(&prover->arena, &prover->selectors.tiers) = &tiers[1];
-	add_selector(prover, (struct operand_list){&any_vport, .nr = 1});
-	list_for_each (assertion, &input.policy->assertions) {
-		add_selector(prover, (*assertion)->from);
-		add_selector(prover, (*assertion)->to);
-	}
 	prover->vports = arena_new(&prover->arena, struct policy_vport, input.nr_vports);
-	for (size_t i = 0; i < input.nr_vports; i++) {
+	for (uint32_t i = 0; i < input.nr_vports; i++) {
+		const bool is_machine = vport_is_machine(&input.vports[i]);
+
 		prover->vports[i] = input.vports[i];
-		prover->vports[i].here =
-			!input.vports[i].ambiguous && !vport_is_machine(&input.vports[i]);
+		prover->vports[i].here = !input.vports[i].ambiguous && !is_machine;
 		prover->vports[i].profile = NULL;
+		if (is_machine)
+			*list_push(&prover->arena, &prover->machines) = i;
 	}
-	input.policy = &prover->selectors;
 	input.vports = prover->vports;
-	return add_tables(prover, &input);
+	r = selectors_compile(&prover->selectors, &prover->arena, &input, prover->tables.items[1],
+			      prover->errors);
+	prover->tables.items[0] = prover->selectors.tables;
+	return r;
 }
 
 static bool group_is_open(const struct group *group)
@@ -142,21 +134,12 @@ static int compile_variant(struct prover *prover, struct compile_input input)
 
 /* Whether a selector accepts a class of addresses at the vport, or without one as an outside
  * address. */
-static bool is_selected(const struct prover *prover, uint32_t selector,
+static bool is_selected(const struct prover *prover, const struct selector *selector,
 			const struct compiled_vport *vport, uint32_t class)
 {
-	const struct compiled *tables = prover->tables.items[0];
-	const struct compiled_ruleset *ruleset =
-		&tables->rulesets[vport ? vport->ruleset[DFW_OUT]
-					: tables->vports[0].ruleset[DFW_IN]];
-	uint64_t row[ROW_WORDS];
-
-	memset(row, 0, (ruleset->header.nr_rules / 64 + 1) * sizeof(*row));
-	ruleset_add_row(ruleset, vport ? DFW_DIM_LOCAL_OWN : DFW_DIM_REMOTE, class, row);
-	for (uint32_t i = 0; i < ruleset->header.nr_rules; i++)
-		if (ruleset->rules[i].id == selector)
-			return bitmap_test(row, i);
-	return false;
+	if (vport)
+		return selectors_accept_own(&prover->selectors, selector, vport, class);
+	return selectors_accept_peer(&prover->selectors, selector, class);
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -174,7 +157,7 @@ struct address_kind prover_address_kind(struct prover *prover, const struct dfw_
 	prover->search.work -= (int64_t)nr;
 	if (hash_table_number(&space->arena, &space->by_classes, key, bytes, &id))
 		*list_push(&space->arena, &space->kinds) = (struct address_kind){
-			*address, !is_selected(prover, ANY_VPORT_ID, NULL, key[0]),
+			*address, !is_selected(prover, prover->selectors.any_vport, NULL, key[0]),
 			arena_copy(&space->arena, key, bytes)};
 	return space->kinds.items[id];
 }
@@ -209,6 +192,21 @@ static int sample_prefix(void *data, const struct dfw_addr *address, uint32_t bi
 	return prover->search.work < 0 ? -E2BIG : 0;
 }
 
+static void free_ends(struct path_ends *ends)
+{
+	if (ends)
+		arena_free(&ends->arena);
+	free(ends);
+}
+
+static void forget_ends(struct prover *prover)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(prover->long_ends); i++)
+		free_ends(TAKE_PTR(prover->long_ends[i]));
+	for (size_t i = 0; i < ARRAY_SIZE(prover->short_ends); i++)
+		free_ends(TAKE_PTR(prover->short_ends[i]));
+}
+
 void prover_sample_space(struct prover *prover, uint64_t id)
 {
 	static const char *const prefixes[] = {"203.0.113.0/24", "2001:db8::/32", "0.0.0.0/0",
@@ -216,8 +214,10 @@ void prover_sample_space(struct prover *prover, uint64_t id)
 	struct dfw_addr address;
 	uint32_t bits;
 
+	forget_ends(prover);
 	arena_free(&prover->space.arena);
-	prover->space = (struct space_samples){.id = id};
+	prover->space = (struct space_samples){
+		.id = id, .index = {.arena = &prover->space.arena, .nr_slots = prover->tables.nr}};
 	for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++)
 		if (prefix_parse(prefixes[i], &address, &bits) == 0)
 			sample_prefix(prover, &address, bits, 0);
@@ -268,11 +268,12 @@ static void add_vport_end(struct prover *prover, struct path_ends *ends,
 		ends->monitored = end.vport;
 	if (rules->hides_flows)
 		ends->hiding_flows = end.vport;
+	ends->has_forged |= is_forged;
 	if (rules->compiled)
 		key[4] = rules->compiled->ruleset[ends->direction];
 	for (; key[0] < 2; key[0]++) {
-		if (hash_table_number(&prover->search.arena, &ends->by_kind, key, sizeof(key), &id))
-			*list_push(&prover->search.arena, &ends->list) = end;
+		if (hash_table_number(&ends->arena, &ends->by_kind, key, sizeof(key), &id))
+			*list_push(&ends->arena, &ends->list) = end;
 		if (ends->list.items[id].vport == end.vport)
 			return;
 	}
@@ -311,26 +312,43 @@ static struct dfw_row_ref foreign_row(const struct prover *prover, const struct 
 			       DFW_DIM_LOCAL_FOREIGN, classes[rules->tables]);
 }
 
-/* Whether the receiver's rules treat all foreign addresses alike, as they usually do. */
-static bool has_one_foreign_row(const struct prover *prover, const struct vport_rules *rules)
+/* Splits the items of an index by one vport's rules. Its slots are those of prover.tables. */
+static struct class_split split_by_rules(const struct prover *prover, struct arena *arena,
+					 struct class_index *index, const struct vport_rules *rules,
+					 enum dfw_dimension dimension)
 {
-	const struct compiled *tables = prover->tables.items[rules->tables];
+	const struct compiled_ruleset **rulesets =
+		arena_new(arena, const struct compiled_ruleset *, prover->tables.nr);
 
-	return ruleset_has_one_row(&tables->rulesets[rules->compiled->ruleset[DFW_IN]],
-				   DFW_DIM_LOCAL_FOREIGN);
+	rulesets[rules->tables] =
+		&prover->tables.items[rules->tables]->rulesets[rules->compiled->ruleset[DFW_IN]];
+	return class_index_split(arena, index, rulesets, dimension);
+}
+
+/* Returns kinds of addresses that have each of the receiver's foreign rows, in both families. */
+static struct u32_list foreign_kinds(struct prover *prover, struct arena *arena,
+				     const struct vport_rules *rules)
+{
+	struct space_samples *space = &prover->space;
+	struct class_split split;
+
+	if (!space->index.traits.nr)
+		list_for_each (kind, &space->kinds)
+			class_index_add(&space->index, kind->classes, addr_is_v4(&kind->example));
+	split = split_by_rules(prover, arena, &space->index, rules, DFW_DIM_LOCAL_FOREIGN);
+	return class_split_items(arena, &split);
 }
 
 /* Whether fewer than two receivers with the same rules and selectors have come before this one. */
-static bool is_new_receiver(struct prover *prover, struct path_ends *ends,
-			    const struct vport_rules *rules)
+static bool is_new_receiver(struct path_ends *ends, const struct vport_rules *rules)
 {
 	uint64_t key[] = {0, rules->tables, rules->compiled->ruleset[DFW_IN],
 			  rules->selecting->ruleset[DFW_OUT], ends->values};
 	uint32_t unused;
 
 	for (; key[0] < 2; key[0]++)
-		if (hash_table_number(&prover->search.arena, &ends->by_foreign_kind, key,
-				      sizeof(key), &unused))
+		if (hash_table_number(&ends->arena, &ends->by_foreign_kind, key, sizeof(key),
+				      &unused))
 			return true;
 	return false;
 }
@@ -344,22 +362,22 @@ static void add_foreign_ends(struct prover *prover, struct path_ends *ends,
 	const struct rule *assertion = prover->search.assertion;
 	_cleanup_arena_ struct arena scratch = {};
 	struct hash_table seen[2] = {};
+	struct u32_list kinds;
 	uint32_t unused;
 
 	if (!rule_covers_foreign(assertion, ends->direction) || assertion->direction == RULE_OUT ||
 	    !rules->compiled || owns_every_address(vport, rules->compiled, DFW_IN) ||
-	    !is_new_receiver(prover, ends, rules) ||
-	    !is_selected(prover, ends->selector, selecting, 0))
+	    !is_selected(prover, ends->selector, selecting, 0) || !is_new_receiver(ends, rules))
 		return;
-	list_for_each (kind, &prover->space.kinds) {
+	kinds = foreign_kinds(prover, &scratch, rules);
+	list_for_each (number, &kinds) {
+		const struct address_kind *kind = &prover->space.kinds.items[*number];
 		const struct dfw_row_ref row = foreign_row(prover, rules, kind->classes);
 
-		if (seen[0].nr && seen[1].nr && has_one_foreign_row(prover, rules))
-			break;
 		prover->search.work--;
 		if (hash_table_number(&scratch, &seen[addr_is_v4(&kind->example)], &row,
 				      sizeof(row), &unused))
-			*list_push(&prover->search.arena, &ends->list) =
+			*list_push(&ends->arena, &ends->list) =
 				(struct path_end){vport, kind->example, kind->classes,
 						  .is_foreign = true, .values = ends->values};
 	}
@@ -381,7 +399,7 @@ static void note_monitored_learner(const struct prover *prover, struct path_ends
 static void add_machine_ends(struct prover *prover, struct path_ends *ends,
 			     const struct policy_vport *machine)
 {
-	struct arena *arena = &prover->search.arena;
+	struct arena *arena = &ends->arena;
 	struct path_end end = {.machine = machine};
 
 	end.values = number_values(arena, &ends->by_values, prover->search.assertion, machine);
@@ -409,48 +427,106 @@ static const struct policy_vport *owner_of_end(const struct path_end *end)
 	return end->vport ? end->vport : end->machine;
 }
 
-static void list_path_ends(struct prover *prover, struct path_ends *ends)
+static void add_vport_ends(struct prover *prover, struct path_ends *ends,
+			   const struct compiled_vport *selecting)
 {
-	const struct compiled *selectors = prover->tables.items[0];
-	const uint32_t no_values = number_values(&prover->search.arena, &ends->by_values,
-						 prover->search.assertion, NULL);
-	LIST_OF(struct path_end) outside = {};
+	const struct policy_vport *vport = &prover->vports[selecting->vport];
 
+	ends->values = number_values(&ends->arena, &ends->by_values, ends->assertion, vport);
+	for (size_t k = 0; k < vport->nr_addresses; k++)
+		add_vport_end(prover, ends, selecting, vport->addresses[k], false);
+	for (size_t k = 0; k < vport->nr_prefixes; k++) {
+		const struct policy_prefix *prefix = &vport->prefixes[k];
+
+		list_for_each (address, &prover->space.inside)
+			if (prefix_has(&prefix->address, prefix->bits, address))
+				add_vport_end(prover, ends, selecting, *address, false);
+		add_vport_end(prover, ends, selecting, prefix->address, false);
+		prover->search.work -= (int64_t)prover->space.inside.nr;
+	}
+	add_forged_ends(prover, ends, selecting);
+	add_foreign_ends(prover, ends, selecting);
+	note_monitored_learner(prover, ends, selecting);
+}
+
+static void add_outside_ends(struct prover *prover, struct path_ends *ends, uint32_t no_values)
+{
+	/* Without addresses, a selector means all that is outside, or nothing. */
+	if (ends->selector->vports && !is_selected(prover, ends->selector, NULL, 0))
+		return;
+	prover->search.work -= (int64_t)prover->space.kinds.nr;
 	list_for_each (kind, &prover->space.kinds)
 		if (kind->is_outside && is_selected(prover, ends->selector, NULL, kind->classes[0]))
-			*list_push(&prover->search.arena, &outside) =
+			*list_push(&ends->arena, &ends->list) =
 				(struct path_end){.address = kind->example,
 						  .classes = kind->classes,
 						  .values = no_values};
-	for (size_t i = 0; i < selectors->nr_vports && prover->search.work-- >= 0; i++) {
-		const struct compiled_vport *selecting = &selectors->vports[i];
-		const struct policy_vport *vport = &prover->vports[selecting->vport];
+}
 
-		if (!vport_in_space(vport, prover->space.id))
-			continue;
-		ends->values = number_values(&prover->search.arena, &ends->by_values,
-					     prover->search.assertion, vport);
-		for (size_t k = 0; k < vport->nr_addresses; k++)
-			add_vport_end(prover, ends, selecting, vport->addresses[k], false);
-		for (size_t k = 0; k < vport->nr_prefixes; k++) {
-			const struct policy_prefix *prefix = &vport->prefixes[k];
+/* Returns the first vport from `first` on that the selector may mean, or at least their number. */
+static size_t next_candidate(const struct prover *prover, const struct selector *selector,
+			     size_t first)
+{
+	if (!selector->vports)
+		return first;
+	return next_set_bit(selector->vports, first, prover->variants->items[0].nr_vports);
+}
 
-			list_for_each (address, &prover->space.inside)
-				if (prefix_has(&prefix->address, prefix->bits, address))
-					add_vport_end(prover, ends, selecting, *address, false);
-			add_vport_end(prover, ends, selecting, prefix->address, false);
-			prover->search.work -= (int64_t)prover->space.inside.nr;
-		}
-		add_forged_ends(prover, ends, selecting);
-		add_foreign_ends(prover, ends, selecting);
-		note_monitored_learner(prover, ends, selecting);
-	}
-	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++)
-		if (vport_is_machine(&prover->vports[i]) &&
+static void list_path_ends(struct prover *prover, struct path_ends *ends)
+{
+	const size_t nr = prover->variants->items[0].nr_vports;
+	const uint32_t no_values =
+		number_values(&ends->arena, &ends->by_values, ends->assertion, NULL);
+
+	for (size_t i = next_candidate(prover, ends->selector, 0);
+	     i < nr && prover->search.work-- >= 0;
+	     i = next_candidate(prover, ends->selector, i + 1))
+		if (prover->rules[i].selecting &&
 		    vport_in_space(&prover->vports[i], prover->space.id))
-			add_machine_ends(prover, ends, &prover->vports[i]);
-	list_for_each (end, &outside)
-		*list_push(&prover->search.arena, &ends->list) = *end;
+			add_vport_ends(prover, ends, prover->rules[i].selecting);
+	list_for_each (machine, &prover->machines)
+		if (vport_in_space(&prover->vports[*machine], prover->space.id))
+			add_machine_ends(prover, ends, &prover->vports[*machine]);
+	add_outside_ends(prover, ends, no_values);
+}
+
+/* Whether the ends, which were listed for an earlier assertion, are also those of this one. */
+static bool ends_suit(const struct path_ends *ends, const struct rule *assertion,
+		      const struct selector *selector, enum dfw_direction direction)
+{
+	return ends->selector == selector && ends->direction == direction &&
+	       ends->assertion->direction == assertion->direction &&
+	       rule_denies(ends->assertion) == rule_denies(assertion) &&
+	       !rule_compares(ends->assertion) && !rule_compares(assertion);
+}
+
+/* Makes the ends the first of prover->long_ends, in place of the one at this position. */
+static struct path_ends *keep_long_ends(struct prover *prover, struct path_ends *ends, size_t at)
+{
+	memmove(&prover->long_ends[1], &prover->long_ends[0], at * sizeof(*prover->long_ends));
+	prover->long_ends[0] = ends;
+	return ends;
+}
+
+/* Returns one side's ends of the current assertion. They last until the next assertion. */
+static struct path_ends *find_path_ends(struct prover *prover, const struct selector *selector,
+					enum dfw_direction direction)
+{
+	const struct rule *assertion = prover->search.assertion;
+	const size_t last = ARRAY_SIZE(prover->long_ends) - 1;
+	struct path_ends **listed = &prover->short_ends[direction];
+
+	for (size_t i = 0; i <= last && prover->long_ends[i]; i++)
+		if (ends_suit(prover->long_ends[i], assertion, selector, direction))
+			return keep_long_ends(prover, prover->long_ends[i], i);
+	free_ends(TAKE_PTR(*listed));
+	*listed = must_have(malloc(sizeof(**listed)));
+	**listed = (struct path_ends){direction, selector, .assertion = assertion};
+	list_path_ends(prover, *listed);
+	if ((*listed)->list.nr < LONG_LIST)
+		return *listed;
+	free_ends(prover->long_ends[last]);
+	return keep_long_ends(prover, TAKE_PTR(*listed), last);
 }
 
 /* ---- Open groups ----------------------------------------------------------------------------- */
@@ -750,59 +826,80 @@ static void prove_sender(struct prover *prover, const struct path_end *from,
 	}
 }
 
-/* The senders of one kind of address, whom a receiver's rules cannot tell apart. */
-struct sender_kind {
-	const uint32_t *classes;
-	bool is_private;
-	LIST_OF(const struct path_end *) senders;
-};
-
-struct sender_kinds {
-	LIST_OF(struct sender_kind);
-};
-
 static const struct path_end *find_asserted_sender(struct prover *prover,
 						   const struct sender_kind *kind,
 						   const struct path_end *to)
 {
-	list_for_each (from, &kind->senders)
+	list_for_each (from, kind)
 		if (is_asserted_pair(prover, *from, to) &&
 		    (to->is_foreign || !share_address(*from, to)))
 			return *from;
 	return NULL;
 }
 
-/* Whether the receiver's own rules deny all that the assertion describes. Most senders match the
- * same of these rules as the one before, and need no search. */
-static bool denies_all_senders(struct prover *prover, const struct sender_kinds *kinds,
+/* Returns one of the assertion's senders that has the rows of the group, or NULL. */
+static const struct path_end *find_usual_sender(struct prover *prover,
+						const struct sender_kinds *kinds,
+						const struct class_split *split, uint32_t group,
+						const struct path_end *to)
+{
+	const struct path_end *from = NULL;
+
+	for (uint32_t kind = split->grouping->first.items[group];
+	     kind != CLASS_INDEX_NONE && !from && prover->search.work-- >= 0;
+	     kind = split->grouping->next[kind])
+		if (numbers_find(&split->exceptions, kind) == CLASS_INDEX_NONE)
+			from = find_asserted_sender(prover, &kinds->list.items[kind], to);
+	return from;
+}
+
+/* Whether the receiver's own rules deny all that the assertion describes. */
+static bool denies_all_senders(struct prover *prover, struct sender_kinds *kinds,
 			       const struct path_end *to)
 {
 	const struct vport_rules *rules = &prover->rules[to->vport - prover->vports];
-	const struct compiled_ruleset *ruleset;
-	const struct sender_kind *denied = NULL;
-	struct dfw_row_ref denied_row = {};
+	_cleanup_arena_ struct arena arena = {};
+	const struct path_end *from;
+	struct class_split split;
 
-	prover->search.work -= (int64_t)kinds->nr / 2;
 	if (!rules->compiled || prover->search.work < 0)
 		return false;
-	ruleset = &prover->tables.items[rules->tables]->rulesets[rules->compiled->ruleset[DFW_IN]];
-	list_for_each (kind, kinds) {
-		const struct dfw_row_ref row =
-			ruleset_row_ref(ruleset, DFW_DIM_REMOTE, kind->classes[rules->tables]);
-		const struct path_end *from;
-
-		if (denied && denied->is_private == kind->is_private &&
-		    memcmp(&row, &denied_row, sizeof(row)) == 0)
-			continue;
-		from = find_asserted_sender(prover, kind, to);
-		if (!from)
-			continue;
-		if (passes_end(prover, DFW_IN, to, from))
+	split = split_by_rules(prover, &arena, &kinds->index, rules, DFW_DIM_REMOTE);
+	for (uint32_t group = 0; group < split.grouping->first.nr; group++) {
+		from = find_usual_sender(prover, kinds, &split, group, to);
+		if (from && passes_end(prover, DFW_IN, to, from))
 			return false;
-		denied = kind;
-		denied_row = row;
+	}
+	list_for_each (kind, &split.exceptions) {
+		from = find_asserted_sender(prover, &kinds->list.items[*kind], to);
+		if (from && passes_end(prover, DFW_IN, to, from))
+			return false;
 	}
 	return true;
+}
+
+/* Sorts the senders into their kinds. `arena` must last as long as they do. */
+static void index_senders(const struct prover *prover, struct arena *arena,
+			  struct path_ends *senders)
+{
+	senders->kinds = arena_new(arena, struct sender_kinds, 2);
+	for (int family = 0; family < 2; family++)
+		senders->kinds[family].index =
+			(struct class_index){.arena = arena, .nr_slots = prover->tables.nr};
+	list_for_each (from, &senders->list) {
+		struct sender_kinds *kinds = &senders->kinds[addr_is_v4(&from->address)];
+		uint32_t id;
+
+		if (from->vport && !prover->rules[from->vport - prover->vports].compiled)
+			senders->has_unknown_rules = true;
+		if (hash_table_number(arena, &kinds->numbers, &from->classes, sizeof(from->classes),
+				      &id)) {
+			list_push(arena, &kinds->list);
+			class_index_add(&kinds->index, from->classes,
+					dfw_address_is_private(&from->address));
+		}
+		*list_push(arena, &kinds->list.items[id]) = from;
+	}
 }
 
 /* Returns the receivers that may break the assertion. Where each application has its own rule sets,
@@ -812,29 +909,14 @@ static struct path_ends exposed_receivers(struct prover *prover, const struct pa
 {
 	const struct rule *assertion = prover->search.assertion;
 	struct path_ends exposed = {DFW_IN, receivers->selector, .by_values = receivers->by_values};
-	struct arena *arena = &prover->search.arena;
-	struct sender_kinds of_family[2] = {};
-	struct hash_table numbers[2] = {};
 
-	if (!rule_denies(assertion) || assertion->direction == RULE_OUT)
+	if (!rule_denies(assertion) || assertion->direction == RULE_OUT ||
+	    senders->has_unknown_rules)
 		return *receivers;
-	list_for_each (from, &senders->list) {
-		const bool is_v4 = addr_is_v4(&from->address);
-		uint32_t id;
-
-		if (from->vport && !prover->rules[from->vport - prover->vports].compiled)
-			return *receivers;
-		if (hash_table_number(arena, &numbers[is_v4], &from->classes, sizeof(from->classes),
-				      &id))
-			*list_push(arena, &of_family[is_v4]) = (struct sender_kind){
-				from->classes,
-				.is_private = dfw_address_is_private(&from->address)};
-		*list_push(arena, &of_family[is_v4].items[id].senders) = from;
-	}
 	list_for_each (to, &receivers->list)
 		if (!to->vport ||
-		    !denies_all_senders(prover, &of_family[addr_is_v4(&to->address)], to))
-			*list_push(arena, &exposed.list) = *to;
+		    !denies_all_senders(prover, &senders->kinds[addr_is_v4(&to->address)], to))
+			*list_push(&prover->search.arena, &exposed.list) = *to;
 	return exposed;
 }
 
@@ -842,6 +924,8 @@ static struct path_ends exposed_receivers(struct prover *prover, const struct pa
 static void prove_senders(struct prover *prover, const struct path_ends *senders,
 			  const struct path_ends *receivers, struct assertion_result *result)
 {
+	if (!receivers->list.nr)
+		return;
 	list_for_each (from, &senders->list)
 		prove_sender(prover, from, receivers, false, result);
 	list_for_each (from, &senders->list)
@@ -861,31 +945,116 @@ static struct path_ends *split_by_values(struct arena *arena, const struct path_
 	return parts;
 }
 
+/* The parts from split_by_values(), by their values of the assertion's first key. */
+struct value_index {
+	struct hash_table by_value; /* of struct u32_list */
+	struct u32_list incomplete; /* they lack a value, and so may be paired with all */
+	struct u32_list all;
+};
+
+static struct compared_values values_of_part(const struct prover *prover,
+					     const struct path_ends *part)
+{
+	return comparison_values(prover->search.assertion, owner_of_end(part->list.items));
+}
+
+static struct value_index index_values(struct prover *prover, const struct path_ends *parts,
+				       size_t nr)
+{
+	struct arena *arena = &prover->search.arena;
+	struct value_index index = {};
+	char value[TAG_VALUE_BYTES];
+
+	for (uint32_t i = 0; i < nr; i++) {
+		struct compared_values values;
+
+		if (!parts[i].list.nr)
+			continue;
+		*list_push(arena, &index.all) = i;
+		values = values_of_part(prover, &parts[i]);
+		if (!values.is_complete)
+			*list_push(arena, &index.incomplete) = i;
+		while (values.is_complete && tag_next_value(&values.of[0], value)) {
+			struct u32_list *having = hash_table_find_name(&index.by_value, value);
+
+			if (!having)
+				having = hash_table_add_name(arena, &index.by_value,
+							     arena_strdup(arena, value),
+							     arena_new(arena, struct u32_list, 1));
+			*list_push(arena, having) = i;
+		}
+	}
+	return index;
+}
+
+/* Returns the parts of the receivers that `same` may pair with these senders. */
+static struct u32_list find_partners(struct prover *prover, const struct value_index *index,
+				     const struct path_ends *senders)
+{
+	struct compared_values values = values_of_part(prover, senders);
+	struct arena *arena = &prover->search.arena;
+	struct u32_list partners = {};
+	char value[TAG_VALUE_BYTES];
+
+	if (!prover->search.assertion->same.nr || !values.is_complete)
+		return index->all;
+	list_for_each (part, &index->incomplete)
+		*list_push(arena, &partners) = *part;
+	while (tag_next_value(&values.of[0], value)) {
+		const struct u32_list *having = hash_table_find_name(&index->by_value, value);
+
+		for (size_t i = 0; having && i < having->nr; i++)
+			*list_push(arena, &partners) = having->items[i];
+	}
+	numbers_normalise(&partners);
+	return partners;
+}
+
+static void prove_parts(struct prover *prover, struct path_ends *senders,
+			const struct path_ends *receivers, struct assertion_result *result)
+{
+	struct counterexample *search = &prover->search;
+	struct path_ends exposed = *receivers;
+
+	search->work -= 2 * (int64_t)rule_nr_compared(search->assertion);
+	if (!comparison_matches(search->assertion, owner_of_end(senders->list.items),
+				owner_of_end(receivers->list.items)))
+		return;
+	if (search->assertion->same.nr) {
+		if (!senders->kinds)
+			index_senders(prover, &search->arena, senders);
+		exposed = exposed_receivers(prover, senders, receivers);
+	}
+	prove_senders(prover, senders, &exposed, result);
+}
+
 /* Tries only the senders and receivers whose values the assertion pairs. */
 static void prove_by_values(struct prover *prover, const struct path_ends *senders,
 			    const struct path_ends *receivers, struct assertion_result *result)
 {
 	struct counterexample *search = &prover->search;
-	const struct path_ends *from = split_by_values(&search->arena, senders);
+	struct path_ends *from = split_by_values(&search->arena, senders);
 	const struct path_ends *to = split_by_values(&search->arena, receivers);
+	const struct value_index index = index_values(prover, to, receivers->by_values.nr);
 
 	for (size_t i = 0; i < senders->by_values.nr && !result->packet; i++) {
-		for (size_t k = 0; k < receivers->by_values.nr && search->work >= 0; k++) {
-			if (!from[i].list.nr || !to[k].list.nr)
-				continue;
-			search->work -= 2 * (int64_t)rule_nr_compared(search->assertion);
-			if (comparison_matches(search->assertion, owner_of_end(from[i].list.items),
-					       owner_of_end(to[k].list.items)))
-				prove_senders(prover, &from[i], &to[k], result);
-		}
+		struct u32_list partners = {};
+
+		if (from[i].list.nr)
+			partners = find_partners(prover, &index, &from[i]);
+		for (size_t k = 0; k < partners.nr && search->work >= 0; k++)
+			prove_parts(prover, &from[i], &to[partners.items[k]], result);
 	}
 }
 
 static void prove_pairs(struct prover *prover, const struct path_ends *senders,
 			const struct path_ends *receivers, struct assertion_result *result)
 {
-	const struct path_ends exposed = exposed_receivers(prover, senders, receivers);
+	struct path_ends exposed = *receivers;
 
+	/* With `same`, each receiver has few senders, which prove_parts() finds first. */
+	if (!prover->search.assertion->same.nr)
+		exposed = exposed_receivers(prover, senders, receivers);
 	if (rule_compares(prover->search.assertion))
 		prove_by_values(prover, senders, &exposed, result);
 	else
@@ -897,6 +1066,8 @@ static void prove_pairs(struct prover *prover, const struct path_ends *senders,
 static void prove_forgeries(struct prover *prover, const struct path_ends *senders,
 			    const struct path_ends *receivers, struct assertion_result *result)
 {
+	if (!senders->has_forged)
+		return;
 	list_for_each (from, &senders->list)
 		if (from->is_forged)
 			prove_sender(prover, from, receivers, true, result);
@@ -940,13 +1111,16 @@ static const char *doubt_learning(struct prover *prover)
 	const struct learning_proof proof = {
 		.classes = prover->space.classes,
 		.tables = prover->tables.items + 1,
-		.nr_variants = prover->variants->nr,
+		.rules = &prover->variant_rules,
 		.assume = assume_worst,
 		.data = prover,
 	};
 	const int64_t work = prover->search.work;
 	const char *doubt;
 
+	if (proof.classes.vports.nr && !prover->variant_rules.tables)
+		prover->variant_rules =
+			variant_rules_list(&prover->arena, proof.tables, prover->variants->nr);
 	prover->search.work = prover->learning_work;
 	doubt = learning_find_doubt(&proof, &prover->search, prover->out);
 	prover->learning_work = prover->search.work;
@@ -1134,7 +1308,7 @@ static const char *doubt_machines(struct prover *prover, const struct path_ends 
 	const struct rule *assertion = prover->search.assertion;
 	LIST_OF(const struct path_end *) machines = {}, unfiltered = {};
 
-	if (!rule_denies(assertion))
+	if (!rule_denies(assertion) || !prover->machines.nr)
 		return NULL;
 	list_for_each (to, &receivers->list) {
 		if (to->machine)
@@ -1161,22 +1335,22 @@ struct vport_samples {
 };
 
 /* Whether the selector means the n-th vport or machine, regardless of its addresses. */
-static bool selects_itself(const struct prover *prover, uint32_t selector, size_t n)
+static bool selects_itself(const struct prover *prover, const struct selector *selector, size_t n)
 {
-	const struct rule *rule = prover->selectors.rules[selector - ANY_VPORT_ID];
 	const struct compiled_vport *selecting = prover->rules[n].selecting;
 	_cleanup_free_ unsigned char *known = NULL;
 
 	if (!vport_is_machine(&prover->vports[n]))
 		return selecting && is_selected(prover, selector, selecting, 0);
-	known = must_have(calloc(prover->selectors.groups.nr + 1, 1));
-	return vport_meant_by_list(&(struct vport_query){&prover->vports[n], known}, &rule->from);
+	known = must_have(calloc(prover->selectors.policy.groups.nr + 1, 1));
+	return vport_meant_by_list(&(struct vport_query){&prover->vports[n], known},
+				   &selector->operands);
 }
 
 static bool has_several_spaces(const struct prover *prover)
 {
-	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++)
-		if (vport_is_machine(&prover->vports[i]) && prover->vports[i].nr_spaces)
+	list_for_each (machine, &prover->machines)
+		if (prover->vports[*machine].nr_spaces)
 			return prover->tables.items[0]->nr_vports > 0;
 	return prover->tables.items[0]->spaces;
 }
@@ -1185,14 +1359,17 @@ static bool has_several_spaces(const struct prover *prover)
  * selector that accepts all outside addresses gives none, since these stand for the vports of other
  * spaces. */
 static struct vport_samples sample_spaces(struct prover *prover, struct arena *arena,
-					  const struct rule *assertion, uint32_t selector)
+					  const struct rule *assertion,
+					  const struct selector *selector)
 {
 	struct vport_samples samples = {};
 	struct hash_table seen = {}, by_spaces = {}, by_values = {};
 
 	if (is_selected(prover, selector, NULL, 0))
 		return samples;
-	for (size_t i = 0; i < prover->variants->items[0].nr_vports; i++) {
+	for (size_t i = next_candidate(prover, selector, 0);
+	     i < prover->variants->items[0].nr_vports;
+	     i = next_candidate(prover, selector, i + 1)) {
 		const struct policy_vport *vport = &prover->vports[i];
 		const uint64_t first = vport_space(vport, 0);
 		uint32_t key[2], unused;
@@ -1216,8 +1393,8 @@ static const char *doubt_spaces(struct prover *prover, uint32_t n)
 
 	if (!has_several_spaces(prover))
 		return NULL;
-	senders = sample_spaces(prover, &arena, assertion, ANY_VPORT_ID + 2 * n + 1);
-	receivers = sample_spaces(prover, &arena, assertion, ANY_VPORT_ID + 2 * n + 2);
+	senders = sample_spaces(prover, &arena, assertion, prover->selectors.ends[2 * n]);
+	receivers = sample_spaces(prover, &arena, assertion, prover->selectors.ends[2 * n + 1]);
 	list_for_each (from, &senders)
 		list_for_each (to, &receivers)
 			if (!vports_meet(*from, *to) && comparison_matches(assertion, *from, *to))
@@ -1234,34 +1411,35 @@ static const char *doubt_spaces(struct prover *prover, uint32_t n)
 /* Tests the n-th assertion in the current address space. */
 static void prove_assertion(struct prover *prover, uint32_t n)
 {
-	struct path_ends senders = {DFW_OUT, .selector = ANY_VPORT_ID + 2 * n + 1};
-	struct path_ends receivers = {DFW_IN, .selector = senders.selector + 1};
 	struct assertion_result *result = &prover->results->items[n];
 	struct counterexample *search = &prover->search;
 	const char **doubt = &prover->doubts[n];
 	const char *of_learning = NULL;
+	struct path_ends *senders, *receivers;
 
 	arena_free(&search->arena);
 	*search = (struct counterexample){
 		.timeline = &prover->timeline,
 		.assertion = prover->variants->items[0].policy->assertions.items[n],
 		.work = search->work};
-	list_path_ends(prover, &senders);
-	list_path_ends(prover, &receivers);
-	prove_pairs(prover, &senders, &receivers, result);
+	senders = find_path_ends(prover, prover->selectors.ends[2 * n], DFW_OUT);
+	receivers = find_path_ends(prover, prover->selectors.ends[2 * n + 1], DFW_IN);
+	if (!senders->kinds)
+		index_senders(prover, &senders->arena, senders);
+	prove_pairs(prover, senders, receivers, result);
 	/* This comes first, since it tells whether there may be packets at all. */
 	if (!result->packet && !*doubt)
 		of_learning = doubt_learning(prover);
 	if (!result->packet && !*doubt)
-		*doubt = doubt_enforcement(prover, &senders, &receivers);
+		*doubt = doubt_enforcement(prover, senders, receivers);
 	if (!result->packet && !*doubt)
-		*doubt = doubt_machines(prover, &senders, &receivers);
+		*doubt = doubt_machines(prover, senders, receivers);
 	if (!result->packet && !*doubt)
-		*doubt = doubt_forgery(prover, &senders, &receivers);
+		*doubt = doubt_forgery(prover, senders, receivers);
 	if (!*doubt)
 		*doubt = of_learning;
 	if (!result->packet && !*doubt)
-		*doubt = doubt_open_groups(prover, &senders, &receivers);
+		*doubt = doubt_open_groups(prover, senders, receivers);
 	if (!result->packet && (search->work < 0 || prover->timeline.cut)) {
 		result->outcome = ASSERTION_UNKNOWN;
 		result->text = "there are too many cases to check";
@@ -1327,10 +1505,13 @@ static void index_vports(struct prover *prover)
 int prover_compile(struct prover *prover)
 {
 	const struct compile_input *first = &prover->variants->items[0];
-	int r = compile_selectors(prover, *first);
+	int r = 0;
 
+	list_push(&prover->arena, &prover->tables); /* for the selectors */
 	for (size_t i = 0; r == 0 && i < prover->variants->nr; i++)
 		r = compile_variant(prover, prover->variants->items[i]);
+	if (r == 0)
+		r = compile_selectors(prover, *first);
 	if (r < 0)
 		return r;
 	prover->key = arena_new(&prover->arena, uint32_t, prover->tables.nr + 2);
@@ -1347,6 +1528,7 @@ void prover_free(struct prover *prover)
 {
 	list_for_each (tables, &prover->tables)
 		compiled_free(*tables);
+	forget_ends(prover);
 	arena_free(&prover->search.arena);
 	arena_free(&prover->space.arena);
 	arena_free(&prover->timeline.arena);

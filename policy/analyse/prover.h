@@ -4,8 +4,10 @@
 
 /* The prover's state, which the proofs of assertions share with the reachability matrix. */
 
+#include "policy/analyse/class_index.h"
 #include "policy/analyse/counterexample.h"
-#include "policy/analyse/equivalence.h"
+#include "policy/analyse/learning_scope.h"
+#include "policy/analyse/selectors.h"
 
 #define ROW_WORDS (DFW_MAX_RULES / 64 + 1)
 
@@ -38,10 +40,11 @@ struct prover {
 	struct assertion_result_list *results;
 	struct policy_errors *errors;
 	struct arena arena;
-	struct policy selectors;
+	struct selectors selectors;
 	LIST_OF(struct compiled *) tables; /* of the selectors, and then of each variant */
 	struct policy_vport *vports;
 	struct vport_rules *rules; /* indexed like `vports` */
+	struct u32_list machines;  /* the indices of the machines outside */
 	uint32_t *key;		   /* scratch for prover_address_kind() */
 	struct timeline timeline;
 	struct space_samples {
@@ -51,16 +54,21 @@ struct prover {
 		LIST_OF(struct address_kind) kinds;
 		LIST_OF(struct dfw_addr) inside; /* all samples that vports have */
 		struct equivalence classes;
+		struct class_index index; /* of the kinds; filled when first needed */
 	} space;
 	struct counterexample search;
-	struct vport_origin *origins;	 /* indexed like `vports` */
-	int64_t learning_work;		 /* the steps that are left of LEARNING_WORK */
-	struct hash_table rules_by_name; /* a vport's name -> its struct vport_rules */
-	const char **doubts;		 /* for each assertion: why it is unproven, or NULL */
-	struct openness *openness;	 /* by group; NULL if none is open */
-	bool fills_groups;		 /* assume the worst members for the open groups */
-	const struct group *filled;	 /* an open group on which the last pair's rules depend */
-	bool pass_is_open;		 /* a `pass` rule depends on one */
+	/* Many assertions have the same end, such as `any`. These are the latest long lists. */
+	struct path_ends *long_ends[4];
+	struct path_ends *short_ends[DFW_DIRECTIONS];
+	struct variant_rules variant_rules; /* listed when first needed */
+	struct vport_origin *origins;	    /* indexed like `vports` */
+	int64_t learning_work;		    /* the steps that are left of LEARNING_WORK */
+	struct hash_table rules_by_name;    /* a vport's name -> its struct vport_rules */
+	const char **doubts;		    /* for each assertion: why it is unproven, or NULL */
+	struct openness *openness;	    /* by group; NULL if none is open */
+	bool fills_groups;		    /* assume the worst members for the open groups */
+	const struct group *filled; /* an open group on which the last pair's rules depend */
+	bool pass_is_open;	    /* a `pass` rule depends on one */
 };
 
 /* Compiles prover->variants, and finds each vport's rules. Call it within arena_try(), and

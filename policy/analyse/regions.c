@@ -34,9 +34,34 @@ static uint32_t joint_class(struct arena *arena, struct joint_classes *joint,
 	uint32_t id;
 
 	if (hash_table_number(arena, &joint->by_classes, like,
-			      offsetof(struct joint_class, address_alone), &id))
+			      sizeof(like->classes) + sizeof(like->names), &id))
 		*list_push(arena, joint) = *like;
 	return id;
+}
+
+static struct class_subset new_subset(struct arena *arena, size_t nr_slots)
+{
+	const struct class_index index = {.arena = arena, .nr_slots = nr_slots};
+
+	return (struct class_subset){.index = arena_copy(arena, &index, sizeof(index))};
+}
+
+static struct class_subset subset_of(struct arena *arena, const struct joint_classes *joint,
+				     struct u32_list members)
+{
+	struct class_subset subset = new_subset(arena, 2);
+
+	numbers_normalise(&members);
+	subset.members = members;
+	list_for_each (class, &members)
+		class_index_add(subset.index, joint->items[*class].classes, 0);
+	return subset;
+}
+
+struct class_subset regions_subset(const struct regions *regions, struct arena *arena,
+				   struct u32_list classes)
+{
+	return subset_of(arena, &regions->address_classes, classes);
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
@@ -209,9 +234,22 @@ static void build_region_addresses(struct regions *regions)
 	}
 }
 
-/* ---- Names of hosts -------------------------------------------------------------------------- */
+static void index_addresses(struct regions *regions)
+{
+	struct joint_class *classes = regions->address_classes.items;
+	struct u32_list occurring = {};
 
-#define MAX_NAMED_CLASSES 65536
+	for (uint32_t i = 0; i < regions->addresses.nr; i++) {
+		const struct region *region = &regions->addresses.items[i];
+
+		*list_push(&regions->arena, &classes[region->class].regions) = i;
+		if (region->size)
+			*list_push(&regions->arena, &occurring) = region->class;
+	}
+	regions->every_address = regions_subset(regions, &regions->arena, occurring);
+}
+
+/* ---- Names of hosts -------------------------------------------------------------------------- */
 
 /* The distinct host names and patterns (`fqdn` operands) of both policies. */
 struct host_names {
@@ -379,15 +417,23 @@ static void classes_of_name(const struct host_names *names, const struct operand
 	}
 }
 
-/* Adds a region for a host name. If its class is new, also combines that with each address class,
- * since the name may resolve to any address, and a rule for that address may come before or after a
- * rule for the name. */
+/* Returns a number that is equal for classes of names that use the same slots. */
+static uint64_t used_slots(const struct joint_class *named)
+{
+	uint64_t used = 0;
+
+	for (size_t i = 0; i < 2; i++)
+		for (size_t k = 0; k < REGION_NAMES; k++)
+			used = used << 1 | (named->names[i][k] != 0);
+	return used;
+}
+
 static void add_name(struct regions *regions, const struct host_names *names,
 		     const struct operand *name)
 {
 	struct joint_classes *all = &regions->address_classes;
 	const size_t nr_before = all->nr;
-	struct joint_class named = {.address_alone = REGION_NONE};
+	struct joint_class named = {};
 	struct region *region;
 
 	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
@@ -399,17 +445,8 @@ static void add_name(struct regions *regions, const struct host_names *names,
 	region->class = joint_class(&regions->arena, all, &named);
 	if (region->class < nr_before)
 		return;
-	if (all->nr > MAX_NAMED_CLASSES + regions->first_named) {
-		regions->cut = true;
-		return;
-	}
-	named.name_alone = region->class;
-	for (uint32_t i = 0; i < regions->first_named; i++) {
-		named.address_alone = i;
-		memcpy(named.classes, all->items[i].classes, sizeof(named.classes));
-		if (all->items[i].size)
-			joint_class(&regions->arena, all, &named);
-	}
+	*list_push(&regions->arena, &regions->names.members) = region->class;
+	class_index_add(regions->names.index, (const uint32_t *)named.names, used_slots(&named));
 }
 
 static void build_region_names(struct regions *regions)
@@ -417,6 +454,8 @@ static void build_region_names(struct regions *regions)
 	struct host_names names = {.arena = &regions->arena};
 
 	regions->first_named = regions->address_classes.nr;
+	regions->first_name_region = regions->addresses.nr;
+	regions->names = new_subset(&regions->arena, 2 * REGION_NAMES);
 	for (size_t i = 0; i < 2 && regions->compiled[i]; i++)
 		names_add_policy(&names, regions->compiled[i]->compiler->policy);
 	regions->cut |= !names_add_overlaps(&names, &regions->scratch);
@@ -455,31 +494,49 @@ static uint32_t value_region_end(const struct regions *regions, uint32_t value, 
 	return value;
 }
 
-static void build_range(struct regions *regions, uint32_t low, uint32_t high)
+/* Adds the regions from `low` to `high`, and lists their classes in `classes`. */
+static void build_range(struct regions *regions, uint32_t low, uint32_t high,
+			struct u32_list *classes)
 {
+	struct arena *arena = &regions->value_arena;
+
 	while (low <= high) {
-		const uint32_t classes[2] = {value_class_of(regions->compiled[0], low),
-					     value_class_of(regions->compiled[1], low)};
-		struct value_region *region = list_push(&regions->value_arena, &regions->values);
+		const struct joint_class like = {
+			.classes = {value_class_of(regions->compiled[0], low),
+				    value_class_of(regions->compiled[1], low)}};
+		struct value_region *region = list_push(arena, &regions->values);
 
 		region->low = low;
 		region->high = value_region_end(regions, low, high);
 		low = region->high + 1;
-		region->class =
-			joint_class(&regions->value_arena, &regions->value_classes,
-				    &(struct joint_class){.classes = {classes[0], classes[1]}});
+		region->class = joint_class(arena, &regions->value_classes, &like);
+		*list_push(arena, &regions->value_classes.items[region->class].regions) =
+			(uint32_t)regions->values.nr - 1;
+		*list_push(arena, classes) = region->class;
 	}
 }
 
 static void build_region_values(struct regions *regions)
 {
+	struct u32_list services[BOX_PROTOCOLS] = {}, sources[BOX_PROTOCOLS] = {}, fields = {};
+	struct joint_classes *classes = &regions->value_classes;
+	struct arena *arena = &regions->value_arena;
+
 	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
-		build_range(regions, value_protocols[i].low, value_protocols[i].high);
-	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
-		if (value_protocols[i].source_low)
-			build_range(regions, value_protocols[i].source_low,
-				    value_protocols[i].source_low + 65535);
-	build_range(regions, DFW_L4_FIELDS, DFW_L4_FIELDS + DFW_KNOWN_VALUES - 1);
+		build_range(regions, value_protocols[i].low, value_protocols[i].high,
+			    &services[MIN(i, BOX_PORTLESS)]);
+	for (size_t i = 0; i < BOX_PORTLESS; i++)
+		build_range(regions, value_protocols[i].source_low,
+			    value_protocols[i].source_low + 65535, &sources[i]);
+	build_range(regions, DFW_L4_FIELDS, DFW_L4_FIELDS + DFW_KNOWN_VALUES - 1, &fields);
+	/* A packet without a source port has class 0. */
+	*list_push(arena, &sources[BOX_PORTLESS]) =
+		joint_class(arena, classes, &(struct joint_class){});
+	for (size_t i = 0; i < BOX_PROTOCOLS; i++) {
+		regions->services[i] = subset_of(arena, classes, services[i]);
+		regions->sources[i] = subset_of(arena, classes, sources[i]);
+	}
+	regions->fields = subset_of(arena, classes, fields);
 }
 
 /* ---- Both ------------------------------------------------------------------------------------ */
@@ -518,6 +575,7 @@ bool regions_next_space(struct regions *regions)
 	memset(&regions->addresses, 0, sizeof(regions->addresses));
 	regions->address_classes = (struct joint_classes){};
 	build_region_addresses(regions);
+	index_addresses(regions);
 	arena_free(&regions->scratch);
 	build_region_names(regions);
 	return true;

@@ -15,6 +15,7 @@
 #include "policy/language/model.h"
 #include "policy/policy.h"
 #include "common/base/hash_table.h"
+#include "policy/analyse/class_index.h"
 #include "policy/analyse/timeline.h"
 
 #define REGION_NONE UINT32_MAX
@@ -26,11 +27,15 @@ struct joint_class {
 	/* For a remote address that the VM has resolved by DNS: the classes of the matching host
 	 * names and patterns, in each policy. Unused entries are 0. */
 	uint32_t names[2][REGION_NAMES];
-	/* If the class combines an address with a host name: the joint class of each by itself. */
-	uint32_t address_alone;
-	uint32_t name_alone;
 	/* the number of addresses, saturating at 2^128 - 1; 0 for a class with host names */
 	unsigned __int128 size;
+	struct u32_list regions; /* the indices of its regions, in their order */
+};
+
+/* Some of the joint classes. The n-th member is item n of the index. */
+struct class_subset {
+	struct u32_list members; /* sorted */
+	struct class_index *index;
 };
 
 struct joint_classes {
@@ -58,6 +63,15 @@ struct value_region {
 	uint32_t class;
 };
 
+/* Destination and source ports belong to a protocol. */
+enum box_protocol {
+	BOX_TCP,
+	BOX_UDP,
+	BOX_SCTP,
+	BOX_PORTLESS,
+	BOX_PROTOCOLS,
+};
+
 struct regions {
 	struct arena arena;	  /* holds the address regions; freed by regions_next_space() */
 	struct arena value_arena; /* holds the regions of ports and protocols */
@@ -69,8 +83,12 @@ struct regions {
 	LIST_OF(struct value_region) values; /* sorted; none spans two protocols */
 	struct joint_classes address_classes;
 	size_t first_named; /* the index of the first address class that involves host names */
-	bool cut; /* there are too many pairs of a name and an address to give each a class */
+	size_t first_name_region; /* likewise in `addresses` */
+	bool cut;		  /* there are too many overlaps of patterns to give each a class */
 	struct joint_classes value_classes;
+	/* The classes that packets can have. `names` has the slots of joint_class.names. */
+	struct class_subset every_address, names;
+	struct class_subset services[BOX_PROTOCOLS], sources[BOX_PROTOCOLS], fields;
 	struct timeline timeline;
 };
 
@@ -85,6 +103,10 @@ bool regions_next_space(struct regions *regions);
 uint64_t regions_space_after(const struct compiled *compiled, const struct policy_vport *vports,
 			     uint64_t space);
 void regions_free(struct regions *regions);
+
+/* Returns the subset with these address classes, which may be in any order and be repeated. */
+struct class_subset regions_subset(const struct regions *regions, struct arena *arena,
+				   struct u32_list classes);
 
 struct own_regions {
 	LIST_OF(struct region); /* outer ones first; `around` is an index in this list */

@@ -17,12 +17,18 @@ struct cached_group {
 	bool matches[2];
 };
 
+struct asked_groups {
+	struct arena *arena;
+	struct hash_table by_index;
+};
+
 struct subject {
 	struct evaluator *evaluator;
 	const struct dfw_addr *address; /* NULL for `applied-to`, which selects only vports */
 	const struct policy_vport *vport;
 	bool ambiguous;		     /* it is not known which vport has the address */
-	struct cached_group *groups; /* the cached result for each group */
+	struct cached_group *groups; /* the cached result for each group, or NULL */
+	struct asked_groups *asked;  /* instead, for a subject that meets only a few */
 	LIST_OF(const struct policy_vport *) sharers; /* further vports that have the address */
 };
 
@@ -59,7 +65,8 @@ struct subject *evaluate_subject(struct arena *arena, struct evaluator *evaluato
 
 	subject->evaluator = evaluator;
 	subject->address = address;
-	subject->groups = arena_new(arena, struct cached_group, evaluator->policy->groups.nr);
+	subject->asked = arena_new(arena, struct asked_groups, 1);
+	subject->asked->arena = arena;
 	return subject;
 }
 
@@ -114,10 +121,24 @@ static bool is_excluded(const struct subject *subject, const struct operand_list
 	return false;
 }
 
+static struct cached_group *cache_of_group(const struct subject *subject, const struct group *group)
+{
+	struct asked_groups *asked = subject->asked;
+	struct cached_group *cached;
+
+	if (!asked)
+		return &subject->groups[group->index];
+	cached = hash_table_find(&asked->by_index, &group->index, sizeof(group->index));
+	if (cached)
+		return cached;
+	return hash_table_add(asked->arena, &asked->by_index, &group->index, sizeof(group->index),
+			      arena_new(asked->arena, struct cached_group, 1));
+}
+
 static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial)
 {
 	const struct evaluator *evaluator = subject->evaluator;
-	struct cached_group *cached = &subject->groups[group->index];
+	struct cached_group *cached = cache_of_group(subject, group);
 	bool included;
 
 	if (cached->known[in_denial])

@@ -54,7 +54,7 @@ static const struct report_cell *cell_of(const char *from, const char *to)
 
 	list_for_each (cell, &report.cells)
 		if (streq(cell->from, from) && (!cell->to || streq(cell->to, to)))
-			return cell;
+			return cell->like ? cell_of(cell->like, to) : cell;
 	return &none;
 }
 
@@ -197,7 +197,7 @@ static void test_files(void)
 		CHECK(reports(OFFLINE " --only db"));
 		CHECK_TEXT(cell_text("(others)", "db"), "open; tcp 5432 by default/pg");
 	}
-	TEST("the last of 2,000 zones says that it has all further vports")
+	TEST("each of over 2,000 vports has its own zone")
 	{
 		struct memory_stream vports;
 
@@ -207,10 +207,33 @@ static void test_files(void)
 				i / 256, i % 256, i / 256, i % 256);
 		CHECK(writes(POLICY_FILE, "default drop\n"));
 		CHECK(writes(VPORTS, memory_stream_close(&vports, &arena)));
-		if (CHECK(reports(OFFLINE " --by vport")) && CHECK_EQ(report.zones.nr, 2000)) {
-			CHECK_TEXT(report.zones.items[1999].name, "(others)");
-			CHECK_EQ(report.zones.items[1999].vms, 3);
+		if (CHECK(reports(OFFLINE " --by vport")) && CHECK_EQ(report.zones.nr, 2002)) {
+			CHECK_TEXT(report.zones.items[2001].name, "x2000");
+			CHECK_TEXT(cell_text("x1999", "x2000"), "closed");
 		}
+	}
+	TEST("zones share a row if each is open to all by a rule of its own")
+	{
+		struct memory_stream policy, vports;
+
+		fputs("default in drop\ndefault out allow\nno: drop out from tag app=x7 to tag "
+		      "app=x9\n",
+		      memory_stream_open(&policy));
+		memory_stream_open(&vports);
+		for (int i = 1; i <= 500; i++) {
+			fprintf(policy.out, "r%d: allow in to tag app=x%d service https\n", i, i);
+			fprintf(vports.out,
+				"x%d --mac 02:00:00:01:%02x:%02x --ip 10.1.%d.%d --tag app=x%d\n",
+				i, i / 256, i % 256, i / 256, i % 256, i);
+		}
+		CHECK(reports_files(memory_stream_close(&policy, &arena),
+				    memory_stream_close(&vports, &arena)));
+		CHECK(report.cells.nr < 10 * report.zones.nr);
+		CHECK_TEXT(cell_text("x7", "x8"), "open; tcp 443 by default out, default/r8");
+		CHECK_TEXT(cell_text("x7", "x9"), "closed");
+		CHECK_TEXT(cell_text("x7", "x7"), "empty");
+		/* Each VM with the 499 others and, in both directions, the two zones outside. */
+		CHECK(shows("report " OFFLINE, "<b>1</b>paths closed*<b>251499</b>paths open"));
 	}
 	TEST("the report lists a group's addresses")
 	{
@@ -529,6 +552,16 @@ static void test_drafts(void)
 		CHECK(reports(""));
 		CHECK_TEXT(denial_text("web", "db"), "tcp 7");
 		CHECK(!is_new_denial("web", "db"));
+		CHECK(enforces(SITE SCHOOL));
+	}
+	TEST("those denied attempts are no use of the port")
+	{
+		const char *policy = SITE "a: allow from vport vm1 to db service tcp 7\n";
+
+		CHECK(enforces(policy));
+		CHECK(reports(""));
+		CHECK(begins_with(cell_text("web", "db"), "open; tcp 7 by default/a: 0;"));
+		CHECK_TEXT(changed(policy, "close-unused", WEB, DB), SITE);
 		CHECK(enforces(SITE SCHOOL));
 	}
 	TEST("a draft that only names addresses changes no cell")

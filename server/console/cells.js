@@ -52,25 +52,70 @@ export function cellText({cell, denial, kind}) {
 
 const indexes = new WeakMap();
 
-// Returns {at(from, to), totals} for the zones' names. at() gives {cell, denial, kind}. A row's
-// cell without `to` stands for all that the row does not list.
-export function cellsOf(report) {
-  if (indexes.has(report)) return indexes.get(report);
-  const rows = new Map(report.zones.map(({name}) => [name, new Map()]));
-  for (const cell of report.cells) rows.get(cell.from).set(cell.to, {cell, kind: kindOf(cell)});
-  for (const denial of report.denials) {
+// Returns a Map of each row's entries by their column. The entry for `null` is for all others.
+function rowsOf({cells, denials}) {
+  const rows = new Map();
+  for (const cell of cells) {
+    if (!rows.has(cell.from)) rows.set(cell.from, new Map());
+    rows.get(cell.from).set(cell.to, {cell, kind: kindOf(cell)});
+  }
+  for (const denial of denials) {
     const entry = rows.get(denial.from).get(denial.to);
     Object.assign(entry, {denial, kind: kindOf(entry.cell, denial)});
   }
-  const totals = {};
-  for (const row of rows.values())
-    for (const [to, {kind, cell, denial}] of row) {
-      const nr = to === null ? rows.size - row.size + 1 : 1;
-      totals[kind] = (totals[kind] ?? 0) + nr;
-      if (denial) totals.tried = (totals.tried ?? 0) + 1;
-      if (cell.draft) totals.changed = (totals.changed ?? 0) + nr;
+  return rows;
+}
+
+export function isOfKind(entry, kind) {
+  if (kind === 'changed') return Boolean(entry.cell.draft);
+  return kind === 'tried' ? Boolean(entry.denial) : entry.kind === kind;
+}
+
+// Returns functions of a report's cells, which take the zones' names. at(from, to) gives {cell,
+// denial, kind}. having(test) gives the `rows` and `columns` that have such a cell, and the `total`
+// of these cells, at a cost that depends only on the listed cells.
+export function cellsOf(report) {
+  if (indexes.has(report)) return indexes.get(report);
+  const rows = rowsOf(report);
+  const names = report.zones.map(({name}) => name);
+  const usual = (row, to) => {
+    const rest = rows.get(row).get(null);
+    return rest?.cell.like ? at(rest.cell.like, to) : rest;
+  };
+  const at = (from, to) => rows.get(from).get(to) ?? usual(from, to);
+  function having(test) {
+    const found = {rows: new Set(), columns: new Set(), total: 0};
+    const inColumn = new Map(names.map(name => [name, 0]));
+    const add = (to, nr) => inColumn.set(to, inColumn.get(to) + nr);
+    // Zones with the same shared row, or with equal answers for their rest, are counted together.
+    const patternOf = name => {
+      const rest = rows.get(name).get(null);
+      return rest?.cell.like ?? Boolean(rest && test(rest));
+    };
+    for (const [pattern, zones] of Map.groupBy(names, patternOf)) {
+      const holds = to => (typeof pattern === 'string' ? test(at(pattern, to)) : pattern);
+      const columns = names.filter(holds);
+      for (const to of columns) add(to, zones.length);
+      for (const from of zones) {
+        let nr = columns.length;
+        for (const [to, entry] of rows.get(from)) {
+          const more = to === null ? 0 : Number(test(entry)) - Number(holds(to));
+          if (more) add(to, more);
+          nr += more;
+        }
+        if (nr) found.rows.add(from);
+        found.total += nr;
+      }
     }
-  const at = (from, to) => rows.get(from).get(to) ?? rows.get(from).get(null);
-  indexes.set(report, {at, totals});
+    for (const [to, nr] of inColumn) if (nr) found.columns.add(to);
+    return found;
+  }
+  const totals = Object.fromEntries(
+    [...Object.keys(KINDS), 'tried', 'changed'].map(kind => [
+      kind,
+      having(entry => isOfKind(entry, kind)).total,
+    ]),
+  );
+  indexes.set(report, {at, having, totals});
   return indexes.get(report);
 }

@@ -3,7 +3,7 @@
 import {query} from './api.js';
 import {awaiting} from './awaiting.js';
 import {board} from './board.js';
-import {KINDS, cellsOf} from './cells.js';
+import {KINDS, cellsOf, isOfKind} from './cells.js';
 import {change, h} from './page.js';
 import {choice, enterPanel, field, note, toggle} from './parts.js';
 import {pathPanel} from './path.js';
@@ -11,16 +11,13 @@ import {draftBar, draftTexts} from './review.js';
 import {RANGES, count, number, rangeMs, time} from './words.js';
 
 const PAUSE_MS = 10000;
+const WHOLE_ZONES = 250; // with more, the view opens on those that need attention
+const MOST_FOUND = 20; // a search with more results lists no peers
 const USUAL_KINDS = ['closed', 'used', 'unused', 'denied']; // always in the key
 
 const isNotable = ({kind, cell}) => cell.draft || !['closed', 'empty'].includes(kind);
 
-function isOfKind(entry, kind) {
-  if (kind === 'changed') return entry.cell.draft;
-  return kind === 'tried' ? entry.denial : entry.kind === kind;
-}
-
-// A whole name finds only that zone. Commas separate several names.
+// A whole name finds only that zone, or the zone of that vport. Commas separate several names.
 function zonesNamed(zones, find) {
   return find
     .split(',')
@@ -29,31 +26,73 @@ function zonesNamed(zones, find) {
     .flatMap(text => {
       const similar = zones.filter(({name}) => name.toLowerCase().includes(text));
       const equal = similar.filter(({name}) => name.toLowerCase() === text);
-      return equal.length ? equal : similar;
+      if (equal.length) return equal;
+      const having = zones.filter(({vports}) => vports.some(name => name.toLowerCase() === text));
+      return having.length ? having : similar;
     });
 }
 
-// Returns the zones that are found, with those that they have a path or an attempt with.
+// Returns the zones that are found, with those that they have a path or an attempt with. If these
+// are too many, a path that is merely unproven does not count.
 function withPeers(zones, at, found) {
-  const meet = (a, b) => a === b || isNotable(at(a.name, b.name)) || isNotable(at(b.name, a.name));
-  return zones.filter(zone => found.some(one => meet(one, zone)));
+  if (found.length > MOST_FOUND && zones.length > WHOLE_ZONES) return [...new Set(found)];
+  const peers = test =>
+    zones.filter(zone =>
+      found.some(
+        one => one === zone || test(at(one.name, zone.name)) || test(at(zone.name, one.name)),
+      ),
+    );
+  const all = peers(isNotable);
+  if (all.length <= WHOLE_ZONES) return all;
+  return peers(entry => isNotable(entry) && (entry.kind !== 'unproven' || entry.cell.draft));
+}
+
+// Returns the zones with denied attempts, with changes of the draft, or with a VM that is new or
+// not protected.
+function needingAttention(report) {
+  const {rows, columns} = cellsOf(report).having(({denial, cell}) => Boolean(denial || cell.draft));
+  const exposed = report.vms.filter(({kind}) => ['unprotected', 'unconfirmed'].includes(kind));
+  const vports = new Set([...(report.without_rules ?? []), ...exposed.map(({name}) => name)]);
+  return report.zones.filter(
+    zone =>
+      rows.has(zone.name) || columns.has(zone.name) || zone.vports.some(name => vports.has(name)),
+  );
+}
+
+const opensOnAttention = (report, {find, show, all}) =>
+  report.zones.length > WHOLE_ZONES && !find && !show && !all;
+
+function chooseZones(report, values) {
+  const {at, having} = cellsOf(report);
+  const {find, show, from, to} = values;
+  let zones = report.zones;
+  if (find) zones = withPeers(zones, at, zonesNamed(zones, find));
+  if (opensOnAttention(report, values)) {
+    const needy = new Set(needingAttention(report));
+    zones = zones.filter(zone => needy.has(zone) || zone.name === from || zone.name === to);
+  }
+  if (!show) return {rows: zones, columns: zones};
+  if (zones.length > WHOLE_ZONES) {
+    const {rows, columns} = having(entry => isOfKind(entry, show));
+    return {
+      rows: zones.filter(({name}) => rows.has(name)),
+      columns: zones.filter(({name}) => columns.has(name)),
+    };
+  }
+  const has = (a, b) => isOfKind(at(a.name, b.name), show);
+  return {
+    rows: zones.filter(a => zones.some(b => has(a, b))),
+    columns: zones.filter(b => zones.some(a => has(a, b))),
+  };
 }
 
 let filtered = {};
 
-function visibleZones(report, {find, show}) {
-  if (filtered.report === report && filtered.find === find && filtered.show === show)
-    return filtered;
-  const {at} = cellsOf(report);
-  const zones = find ? withPeers(report.zones, at, zonesNamed(report.zones, find)) : report.zones;
-  const has = (from, to) => !show || isOfKind(at(from.name, to.name), show);
-  filtered = {
-    report,
-    find,
-    show,
-    rows: zones.filter(from => zones.some(to => has(from, to))),
-    columns: zones.filter(to => zones.some(from => has(from, to))),
-  };
+function visibleZones(report, values) {
+  const chosen = opensOnAttention(report, values) && [values.from, values.to];
+  const key = JSON.stringify([values.find, values.show, values.all, chosen]);
+  if (filtered.report !== report || filtered.key !== key)
+    filtered = {report, key, ...chooseZones(report, values)};
   return filtered;
 }
 
@@ -107,6 +146,12 @@ function matrix(report, values) {
   if (!report.nr_vms) return h('p.empty', 'There are no VMs yet.');
   return [
     key(cells, values.show),
+    opensOnAttention(report, values) &&
+      h(
+        'p.dim.attention',
+        `${number(rows.length)} of ${count(report.zones.length, 'zone')} need attention. `,
+        'Search for any zone or VM to see it with its peers.',
+      ),
     rows.length
       ? board({
           rows,
@@ -116,7 +161,7 @@ function matrix(report, values) {
           choose: chooseCell,
           chooseZone: name => change({find: values.find === name ? null : name}),
         })
-      : h('p.empty', 'No matching zones.'),
+      : !opensOnAttention(report, values) && h('p.empty', 'No matching zones.'),
   ];
 }
 
@@ -156,6 +201,7 @@ export function matrixView(values) {
         field('find', 'Zone', {instant: true, hint: 'with its peers'}),
         tagChoice(report, values.by),
         choice('last', 'Period', periods, '30d'),
+        report?.zones.length > WHOLE_ZONES && toggle('all', 'All zones'),
         policy && toggle('active', 'Without the draft'),
         asked.loading ? h('span.dim.last.loading', 'Proving…') : report && scope(report),
       ),
