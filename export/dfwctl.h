@@ -10,5 +10,7 @@ struct quota_use_list dfwctl_quotas(struct arena *arena, const char *instance);
 
 /* Adds the problems of assertions to the others. A failed test counts as one unproven assertion. */
 void dfwctl_count_assertions(struct arena *arena, const char *instance, size_t counts[NR_PROBLEMS]);
+/* Returns the number of edits since a file was last applied, or a negative errno. */
+int64_t dfwctl_count_drift(struct arena *arena, const char *instance);
 
 #endif

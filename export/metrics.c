@@ -356,6 +356,18 @@ static void print_quotas(FILE *out, const char *instance)
 		print_quota(out, "dfw_quota_share", use, use->share);
 }
 
+static void print_drift(FILE *out, const char *instance)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const int64_t nr = dfwctl_count_drift(&arena, instance);
+
+	if (nr >= 0)
+		print_gauge(
+			out, "dfw_policy_drift",
+			"Statements of the policy that were edited since a file was last applied.",
+			(uint64_t)nr);
+}
+
 static void print_instance(FILE *out, const char *instance, const struct dfw_revision *revision)
 {
 	print_head(out, "dfw_build_info", "gauge", "The version of dfw; always 1.");
@@ -406,6 +418,7 @@ static int answer_metrics(const char *instance, const char *rest, char **text, s
 		print_problem_counts(out, instance);
 		print_followers(out, instance);
 		print_quotas(out, instance);
+		print_drift(out, instance);
 		r = print_vport_metrics(out, instance);
 		if (r == 0)
 			r = fflush(out) == 0 ? 0 : -ENOMEM;

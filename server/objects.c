@@ -668,7 +668,8 @@ static bool write_texts(struct api_write *write, const struct policy_bundle *aft
 		.options.comment = string_or(query->comment, request_line),
 		.options.confirm_s = query->confirm_s,
 		.options.wait_ms = query->wait_ms,
-		.base = base,
+		.options.base.generation = SOME_I64(base),
+		.is_file = write->request->kind == OBJECT_POLICY,
 	};
 	struct policy_apply_result *result = arena_new(write->arena, struct policy_apply_result, 1);
 	struct written_policy *written = &result->written;

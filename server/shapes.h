@@ -39,7 +39,7 @@ RECORD_DECLARE(call_query, CALL_QUERY_FIELDS);
 
 #define WRITE_QUERY_FIELDS(F)                                              \
 	F(boolean, dry_run, TENANT, "change nothing, and tell the effect") \
-	F(force, force, OPERATOR, FORCE_HELP)
+	F(force, force, TENANT, FORCE_HELP)
 RECORD_DECLARE(write_query, WRITE_QUERY_FIELDS);
 
 #define VPORT_WRITE_QUERY_FIELDS(F)                         \

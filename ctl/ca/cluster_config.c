@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "libdfw/model/policy/policy_members.h"
 #include "common/base/dict.h"
 #include "libdfw/store/state_db.h"
 #include "libdfw/store/members.h"
@@ -177,7 +178,7 @@ void membership_warn_of_feeds(const struct invocation *call, const char *host)
 	list_for_each (entry, &entries) {
 		const char *list = json_text_or(entry->content, "group", "");
 
-		if (strchr(list, '@') && streq(entry->where, host))
+		if (policy_members_feed(list) && streq(entry->where, host))
 			string_set_add(&lists, list);
 		else
 			dict_remove(&lists, list);

@@ -7,7 +7,7 @@
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/control/request.h"
-#include "ops/policy/policy_records.h"
+#include "ops/policy/policy.h"
 #include "ops/policy/revisions.h"
 #include "ops/rpc/instance.h"
 #include "ops/cluster/tokens.h"
@@ -178,22 +178,18 @@ static enum exit_status sign_earlier_generations(const struct invocation *call, 
 static enum exit_status sign_policy(const struct invocation *call,
 				    const struct policy_bundle *policy, json_int_t *generation)
 {
-	const struct policy_apply_arguments arguments = {
-		.bundle = *policy,
-		.options = {.force = {CHECKS_ALL}, .comment = "taken into the cluster"}};
-	_cleanup_json_ json_t *result = NULL;
-	enum exit_status status;
+	_cleanup_json_ json_t *reply = json_object();
+	const struct dfw_context context = {.instance = call->instance, .reply = reply};
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_apply_result result = {};
 
-	status = call_operation(call, "policy-apply",
-				value_encode_request(&type_policy_apply_arguments, &arguments),
-				&result);
-	if (status != EXIT_DONE) {
-		print_error("the cluster is made, but has no policy: run `dfwctl policy apply`");
-		return status;
-	}
-	*generation = json_number(result, "generation");
+	if (policy_take_into_cluster(&context, &arena, policy, &result) < 0)
+		return command_error("the cluster is made, but has no policy (%s): run `dfwctl "
+				     "policy apply`",
+				     failure_text(-EIO));
+	*generation = result.written.generation;
 	if (sign_earlier_generations(call, *generation) == EXIT_DONE)
-		return status;
+		return EXIT_DONE;
 	return command_error("other hosts may lack this host's earlier generations");
 }
 

@@ -12,6 +12,7 @@
 #include "ctl/cli/output.h"
 #include "common/base/file.h"
 #include "common/encoding/list_file.h"
+#include "libdfw/model/policy/policy_members.h"
 #include "ops/groups/feeds.h"
 #include "ops/groups/group_records.h"
 #include "ops/rpc/instance.h"
@@ -314,6 +315,8 @@ static enum exit_status with_feed(const struct invocation *call, const char *nam
 	char folder[PATH_MAX];
 	int r;
 
+	if (streq(name, MEMBERS_LOADED))
+		return input_error("the name " MEMBERS_LOADED " is reserved");
 	if (check_instance(name))
 		return input_error("a feed's name has at most 31 letters, digits, '_' and '-'");
 	if (given(call, "--local"))

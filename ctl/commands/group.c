@@ -70,6 +70,8 @@ static enum exit_status print_group(const struct invocation *call,
 		address_cell(table, "", member->member, member->network);
 		if (member->feed)
 			table_cell(table, COLOR_NONE, "feed %s", member->feed);
+		else if (member->from_file)
+			text_cell(table, "file");
 		else
 			text_cell(table, member->added ? "added" : "policy");
 		left_cell(table, member->left_s);
@@ -218,6 +220,9 @@ static enum exit_status print_members_changed(const struct invocation *call,
 			    one->vport, one->address);
 	if (result->ignored_by)
 		print_error("warning: %s", result->ignored_by);
+	if (result->spared)
+		print_error("note: the group keeps %ju member%s that no file has loaded",
+			    (uintmax_t)result->spared, plural((int64_t)result->spared));
 	if (result->still_covered)
 		print_error("warning: %s", result->still_covered);
 	if (given(call, "--follow"))
@@ -247,8 +252,8 @@ static const char *members_name(const struct invocation *call, struct arena *are
 	return arena_printf(arena, "%s%c%s", changed_group(call), MEMBERS_ZONE, space);
 }
 
-/* Sends the list with the API operation "group-add" or "group-del". Their arguments differ only in
- * `replace`, which is sent only if it is set. */
+/* Sends the list with the API operation "group-add" or "group-del". The arguments that only
+ * the first has are sent only if they are set. */
 static enum exit_status send_sorted_members(const struct invocation *call,
 					    const struct prefix_list *list)
 {
@@ -262,6 +267,7 @@ static enum exit_status send_sorted_members(const struct invocation *call,
 		.common.everywhere = given(call, "--everywhere"),
 		.common.dry_run = given(call, "--dry-run"),
 		.replace = given(call, "--replace"),
+		.from_file = given(call, "--file") && streq(call->command->operation, "group-add"),
 	};
 
 	if (time)
@@ -411,19 +417,20 @@ static enum exit_status run_group_change(const struct invocation *call)
 		.rare = true                                                                      \
 	}
 
-static const struct option_spec group_options[] = {MEMBER_OPTIONS, LOCKOUT_OPTION};
+static const struct option_spec group_options[] = {MEMBER_OPTIONS,
+						   FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL)};
 
 static const struct option_spec group_add_options[] = {
 	MEMBER_OPTIONS,
-	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT),
+	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT | CHECK_LOST_DENIAL),
 	REASON_OPTION,
 	DURATION_OPTION(
 		"--for", "DURATION",
 		"remove the addresses after this time (10m, 2h); adding them again restarts the "
 		"time, but a permanent member stays permanent"),
 	{.name = "--replace",
-	 .help = "also remove all other addresses that were added; only the differences are "
-		 "applied"},
+	 .help = "also remove the other addresses that --file or --replace has loaded; single "
+		 "entries stay, unless --force=lost-denial is given"},
 };
 
 #define GROUP_ARGUMENT                            \

@@ -428,6 +428,8 @@ static void add_revision_row(struct table *table, const struct policy_revision *
 	else if (revision->went_back_to.set)
 		table_cell(table, COLOR_YELLOW, "not confirmed, went back to %lld",
 			   (long long)revision->went_back_to.value);
+	else if (revision->not_confirmed)
+		table_cell(table, COLOR_YELLOW, "not confirmed");
 	else if (revision->confirm_left_s.set)
 		table_cell(table, COLOR_YELLOW, "rolls back in %lld s unless confirmed",
 			   (long long)revision->confirm_left_s.value);
@@ -570,13 +572,16 @@ static enum exit_status run_policy_suggest(const struct invocation *call)
 
 static const struct option_spec policy_rollback_options[] = {
 	TEXT_OPTION("--part", "TIER", "roll back the tenant's part of this tier"), WRITE_OPTIONS,
-	FORCE_OPTION(CHECK_LOCKOUT, CHECK_TENANT_PART | CHECK_NEWER_POLICY), DRY_RUN_OPTION};
+	BASE_OPTION,
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_TENANT_PART | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL),
+	DRY_RUN_OPTION};
 static const struct option_spec policy_history_options[] = {
 	TEXT_OPTION("--part", "TIER", "only the changes of the tenant's part of this tier")};
-static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, POLICY_FORCE_OPTION};
-static const struct option_spec policy_confirm_options[] = {WAIT_OPTION};
+static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, BASE_OPTION,
+							   POLICY_FORCE_OPTION};
+static const struct option_spec policy_confirm_options[] = {WAIT_OPTION, BASE_OPTION};
 static const struct option_spec policy_new_options[] = {
-	WRITE_OPTIONS, POLICY_FORCE_OPTION, DRY_RUN_OPTION,
+	WRITE_OPTIONS, BASE_OPTION, POLICY_FORCE_OPTION, DRY_RUN_OPTION,
 	TEXT_OPTION("--reclaim", "TIER", "delete the tenant's part of this tier; can be repeated",
 		    .repeats = true)};
 static const struct option_spec policy_check_options[] = {FORCE_OPTION(CHECK_EMPTY_POLICY, 0)};
@@ -615,6 +620,8 @@ const struct command policy_apply_command = {
 		"activates them as a new generation. Every packet sees either the old policy or "
 		"the new one. If there is an error, nothing is changed. Applying identical files "
 		"does not create a new generation.\n"
+		"A file is refused if it would undo what `rule add`, `policy edit`, the API or the "
+		"console have changed since the last file.\n"
 		"The file replaces only your own part of the policy. A tier that an editor has "
 		"changed keeps its content: see PARTS in dfw-policy(5).\n"
 		"In a cluster run the command on any operator host: it is forwarded to the writer. "
@@ -680,7 +687,8 @@ const struct command policy_confirm_command = {
 	.name = "policy confirm",
 	OPTIONS(policy_confirm_options),
 	.help = "keep the policy that was applied with --confirm",
-	.details = "The policy becomes a new generation, which is not rolled back.",
+	.details = "The policy becomes a new generation, which is not rolled back. To confirm "
+		   "another user's change, name its generation with --base.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-confirm",
 	.run = run_policy_change,
@@ -709,7 +717,8 @@ const struct command policy_rollback_command = {
 	.details =
 		"The earlier policy becomes a new generation: numbers never go backwards. "
 		"Generations with the same texts as the active one are skipped. A second rollback "
-		"goes one policy further back.\n"
+		"goes one policy further back, unless the first was another user's. While a change "
+		"awaits confirmation, a rollback goes where its deadline would.\n"
 		"Only your own part of the policy goes back, so an operator's rollback undoes no "
 		"change of a tenant. Without GENERATION, it acts on the part that an operator has "
 		"changed last.",
@@ -739,6 +748,7 @@ static const struct option_spec policy_suggest_options[] = {
 		    .repeats = true),
 	{.name = "--apply", .help = "apply the missing rules or the pruning, if the proof holds"},
 	WRITE_OPTIONS,
+	FORCE_OPTION(0, CHECK_LOST_DENIAL | CHECK_VOID_DENIAL),
 	TEXT_OPTION("--not-scanner", "SOURCE",
 		    "this vport or address is not a scanner; can be repeated", .key = "trust",
 		    .repeats = true),

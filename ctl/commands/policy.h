@@ -24,9 +24,13 @@
 			"roll back after this time (60s, 5m) unless `policy confirm` is run"), \
 		TEXT_OPTION("--comment", "TEXT", "the reason, shown by `policy history`")
 
+#define BASE_OPTION                                            \
+	VALUE_OPTION("--base", "GENERATION", check_generation, \
+		     "change nothing if the policy has changed since this generation")
+
 #define POLICY_FORCE_OPTION                                                                        \
 	FORCE_OPTION(CHECK_ASSERTION | CHECK_EMPTY_POLICY | CHECK_TENANT_PART | CHECK_OTHER_HOSTS, \
-		     CHECK_LOCKOUT | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL)
+		     CHECK_LOCKOUT | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL | CHECK_VOID_DENIAL)
 
 #define VPORTS_OPTION \
 	FILE_OPTION("--vports", "take the vports from a file of `vport apply`, and ask no daemon")

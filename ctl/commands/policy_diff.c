@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands `policy diff`, `policy apply --dry-run`, `policy lint` and `stage report`. */
 #include "libdfw/model/reasons.h"
+#include "ops/policy/drift.h"
 #include "ops/policy/readiness.h"
 #include "ops/policy/stage.h"
 #include "ctl/cli/client.h"
@@ -233,11 +234,15 @@ static void print_changes(const struct invocation *call, const struct policy_dif
 	}
 }
 
+static bool has_differences(const struct policy_diff_result *diff)
+{
+	return diff->changes.nr || diff->profiles.nr || diff->queries.nr || diff->resolvers.nr;
+}
+
 static enum exit_status print_diff(const struct invocation *call,
 				   const struct policy_diff_result *diff)
 {
-	const bool differs =
-		diff->changes.nr || diff->profiles.nr || diff->queries.nr || diff->resolvers.nr;
+	const bool differs = has_differences(diff);
 	enum exit_status status;
 
 	if (!differs && diff->complete && !diff->unknown_labels.nr)
@@ -287,31 +292,98 @@ enum exit_status print_policy_diff(const struct invocation *call,
 	return print_diff_result(call, diff);
 }
 
+static void print_edits(const char *heading, const struct policy_drift *drift)
+{
+	if (drift->since.set)
+		printf("%s since the file of generation %jd:\n", heading,
+		       (intmax_t)drift->since.value);
+	else
+		printf("%s, of which no file is known:\n", heading);
+	list_for_each (edit, &drift->edits)
+		printf("  %s\n", *edit);
+}
+
+static enum exit_status status_of_diff(const struct invocation *call, bool differs)
+{
+	return differs && given(call, "--exit-code") ? EXIT_FAILED : EXIT_DONE;
+}
+
+static enum exit_status show_drift(const struct invocation *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_drift drift;
+	enum exit_status status = command_invoke(policy_drift, call, &arena,
+						 &(struct policy_drift_arguments){}, &drift);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(record_encode(policy_drift, &drift));
+	else if (drift.edits.nr)
+		print_edits("Edits", &drift);
+	else
+		puts("no edits since a file was last applied");
+	if (status != EXIT_DONE)
+		return status;
+	return status_of_diff(call, drift.edits.nr);
+}
+
+/* An edit may decide no packet of today's vports, and is a difference all the same. */
+static enum exit_status show_difference(const struct invocation *call, struct arena *arena,
+					const struct policy_diff_arguments *policies)
+{
+	const struct policy_drift_arguments file = {policies->after.bundle};
+	const bool is_from_active = !policies->before.bundle && !policies->before.generation;
+	_cleanup_json_ json_t *json = NULL;
+	struct policy_diff_result diff;
+	struct policy_drift drift = {};
+	enum exit_status status = call_operation(
+		call, "policy-diff", record_encode(policy_diff_arguments, policies), &json);
+
+	if (status == EXIT_DONE && is_from_active && file.texts)
+		status = command_invoke(policy_drift, call, arena, &file, &drift);
+	if (status == EXIT_DONE)
+		status = decode_result(&type_policy_diff_result, json, arena, &diff);
+	if (status == EXIT_DONE)
+		status = print_diff_result(call, json);
+	if (status != EXIT_DONE)
+		return status;
+	if (drift.edits.nr && !call->json)
+		print_edits("\nThe file would undo these edits", &drift);
+	return status_of_diff(call, has_differences(&diff) || !diff.complete || drift.edits.nr);
+}
+
 static enum exit_status run_policy_diff(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct policy_diff_arguments policies = {};
-	enum exit_status status = choose_policy(&arena, call->arguments[0], &policies.before);
+	enum exit_status status = EXIT_DONE;
 
-	if (status != EXIT_DONE)
-		return status;
-	status = choose_policy(&arena, call->arguments[1], &policies.after);
+	if (!call->nr_arguments)
+		return show_drift(call);
+	if (call->nr_arguments > 1)
+		status = choose_policy(&arena, call->arguments[0], &policies.before);
+	if (status == EXIT_DONE)
+		status = choose_policy(&arena, call->arguments[call->nr_arguments - 1],
+				       &policies.after);
 	if (status == EXIT_DONE)
 		status = read_given_vports(call, &arena, &policies.vports);
 	if (status != EXIT_DONE)
 		return status;
-	status = print_policy_diff(call, &policies);
-	if (policies.before.bundle && policies.after.bundle)
+	status = show_difference(call, &arena, &policies);
+	if (policies.before.bundle && policies.after.bundle && !given(call, "--exit-code"))
 		offer_offline_analysis(call, status);
 	return status;
 }
 
-static const struct option_spec policy_diff_options[] = {VPORTS_OPTION};
+static const struct option_spec policy_diff_options[] = {
+	VPORTS_OPTION, {.name = "--exit-code", .help = "exit with 1 if there is a difference"}};
 
 #define POLICY_SIDE(letter)                                           \
 	{.name = (letter),                                            \
 	 .help = "a file, the number of a generation, or \"active\"", \
 	 .check = check_policy,                                       \
+	 .optional = true,                                            \
 	 .completion = COMPLETE_FILE}
 
 const struct command policy_diff_command = {
@@ -324,6 +396,8 @@ const struct command policy_diff_command = {
 		"A and B are each a file, the number of a generation, or \"active\" for the active "
 		"policy. The command compares verdicts, so a difference in wording is not a "
 		"change. It covers the vports of all hosts, and group members added at run time.\n"
+		"If only one policy is given, A is the active one. Without any, the command lists "
+		"the drift: the statements that were edited since a file was last applied.\n"
 		"A stopped VM counts as running. Changes that exist only while its addresses are "
 		"ambiguous follow, with the words \"while VMs are stopped\".\n"
 		"When A is \"active\", all hosts are asked for active flows, and those that would "

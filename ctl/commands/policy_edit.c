@@ -123,7 +123,7 @@ static enum exit_status apply_edited(const struct invocation *call,
 				     const struct policy_text_result *edited)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct policy_edit_arguments arguments = {.base = edited->generation.value};
+	struct policy_edit_arguments arguments = {.options.base.generation = edited->generation};
 	struct policy_bundle own;
 	const enum exit_status status =
 		bundle_read(&arena, edited->bundle.main, &edited->bundle, false, &own);
@@ -215,6 +215,7 @@ static const struct option_spec rule_add_options[] = {
 	TEXT_OPTION("--after", "RULE", "put it after this rule"),
 	{.name = "--first", .help = "put it at the start of its tier (default tier: the first)"},
 	WRITE_OPTIONS,
+	BASE_OPTION,
 	POLICY_FORCE_OPTION,
 	DRY_RUN_OPTION,
 };
@@ -222,6 +223,7 @@ static const struct option_spec rule_add_options[] = {
 static const struct option_spec rule_del_options[] = {
 	TEXT_OPTION("--tier", "TIER", "look only in this tier"),
 	WRITE_OPTIONS,
+	BASE_OPTION,
 	POLICY_FORCE_OPTION,
 	DRY_RUN_OPTION,
 };
@@ -241,8 +243,8 @@ const struct command rule_add_command = {
 		   "rule-N. If the tier has the same rule already, nothing changes. If there is no "
 		   "policy, one is created that drops all other traffic.\n"
 		   "The changed text becomes a new generation, with all its comments and its "
-		   "layout. The file from which the policy was once applied does not change: "
-		   "`policy show` prints the new text. Concurrent changes are all kept.",
+		   "layout. The file from which the policy was once applied does not change, and "
+		   "is refused until it has the rule, too. Concurrent changes are all kept.",
 	.operation = "rule-add",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_rule_change,

@@ -97,6 +97,9 @@ static json_t *encode_request(const struct follow *follow, const struct operatio
 	/* Unless it leaves, a follower blocks a device before it deletes the vport. */
 	if (operation == OPERATION(vport_del) && !follow->leaves)
 		force.checks |= CHECK_QUARANTINE;
+	/* The platform has decided its guests' tags. */
+	if (operation == OPERATION(vport_set) || operation == OPERATION(vport_apply))
+		force.checks |= CHECK_LOST_DENIAL;
 	if (firewall && firewall->is_replaced(follow))
 		force.checks |= CHECK_LOCKOUT;
 	if (force.checks && operation_argument(operation, "force"))

@@ -51,7 +51,9 @@ static int replace_members(struct follow *follow, const char *name, const struct
 {
 	_cleanup_json_ json_t *members = record_encode(string_list, list);
 	const struct group_add_arguments arguments = {
-		.common.change = {.name = name, .members = members}, .replace = true};
+		.common.change = {.name = name, .members = members},
+		.replace = true,
+		.exact = true};
 	const int r = follow_command(follow, group_add, &arguments);
 
 	if (r < 0)

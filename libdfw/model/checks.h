@@ -28,11 +28,12 @@
 	C(NEWER_POLICY, "newer-policy", "The cluster's newest generation cannot be fetched.")      \
 	C(LOST_HOSTS, "lost-hosts", "A restored host has not yet caught up with all other hosts.") \
 	C(RESTORED_CA, "restored-ca", "The CA has met no other host since it was restored.")       \
-	C(LOST_DENIAL, "lost-denial", "A denial would end as a side effect.")                      \
+	C(LOST_DENIAL, "lost-denial", "A denial, or an edit, would end as a side effect.")         \
 	C(LAST_CA, "last-ca", "The cluster would have no host with its CA.")                       \
 	C(LAST_WRITER, "writer", "The cluster would have no writer of its policy.")                \
 	C(UNKNOWN_HOST, "unknown-host", "No known host has this id.")                              \
-	C(OLD_CERTIFICATE, "old-certificate", "A host has no certificate of the CA's newest key.")
+	C(OLD_CERTIFICATE, "old-certificate", "A host has no certificate of the CA's newest key.") \
+	C(VOID_DENIAL, "void-denial", "An earlier rule leaves a new denial without effect.")
 
 enum check_index {
 #define CHECK_INDEX(symbol, ...) INDEX_OF_CHECK_##symbol,

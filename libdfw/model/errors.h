@@ -33,6 +33,8 @@
 	E(NO_MEMORY, "no-memory", ENOMEM, false, "the host has too little memory")             \
 	E(LOCKOUT, "lockout", ENOLINK, false,                                                  \
 	  "the change might cut the operators off from a host")                                \
+	E(LOST_DENIAL, "lost-denial", EINVAL, false, "{detail}")                               \
+	E(VOID_DENIAL, "void-denial", EINVAL, false, "{detail}")                               \
 	E(STALE, "stale", ESTALE, true,                                                        \
 	  "the policy is now at generation {generation}; nothing was changed")                 \
 	E(UNCONFIRMED, "unconfirmed", EINVAL, true,                                            \

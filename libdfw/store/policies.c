@@ -210,25 +210,34 @@ int saved_policy_write(struct db *db, const struct policy_generation *saved,
 	return delete_unused_texts(db);
 }
 
+static const char *words_of(enum change_kind kind)
+{
+	return change_cause_of(NULL, kind, NULL).text;
+}
+
 /* Deletes old generations. It keeps the newest POLICY_REVISIONS_KEPT, and up to as many again that
- * are among the latest of their part, or of its lost ones. The operators' come first. */
+ * are among the latest files, the latest edits or the latest lost ones of their part. The
+ * operators' come first. So the file stays against which edits are measured. */
 static void delete_old_revisions(struct db *db)
 {
 	db_run(db,
 	       "WITH origins AS (SELECT generation, json_extract(description, '$.parts') AS parts,"
 	       "  json_extract(description, '$.by_editor') AS by_editor,"
+	       "  json_extract(description, '$.cause') IN (?4, ?5, ?6) AS is_file,"
 	       "  json_extract(description, '$.lost') IS NULL AS was_active"
 	       "  FROM revisions WHERE json_valid(description)),"
 	       " ranked AS (SELECT generation, by_editor, row_number() OVER"
-	       "  (PARTITION BY parts, by_editor, was_active ORDER BY generation DESC) AS age"
+	       "  (PARTITION BY parts, by_editor, was_active, is_file ORDER BY generation DESC)"
+	       "  AS age"
 	       "  FROM origins)"
 	       " DELETE FROM revisions WHERE state = ?1 AND generation NOT IN"
 	       " (SELECT generation FROM revisions ORDER BY generation DESC LIMIT ?2)"
 	       " AND generation NOT IN"
 	       " (SELECT generation FROM ranked WHERE age <= ?3"
 	       "  ORDER BY by_editor, age, generation DESC LIMIT ?2)",
-	       DB_INT(REVISION_INACTIVE), DB_INT(POLICY_REVISIONS_KEPT),
-	       DB_INT(REVISIONS_PER_PART));
+	       DB_INT(REVISION_INACTIVE), DB_INT(POLICY_REVISIONS_KEPT), DB_INT(REVISIONS_PER_PART),
+	       DB_TEXT(words_of(CHANGE_APPLY)), DB_TEXT(words_of(CHANGE_ADOPT)),
+	       DB_TEXT(words_of(CHANGE_PROMOTE)));
 }
 
 int saved_policy_activate(struct db *db, uint32_t generation)

@@ -447,6 +447,7 @@ static int check_absent(const struct realised *realised, const char *group,
 	const struct group *target = policy_members_target(realised->policy, group, NULL);
 	const bool built_in = target ? group_built_in(target) : policy_members_are_blocks(group);
 	const struct group_members *members = &realised->members;
+	_cleanup_arena_ struct arena arena = {};
 	int r;
 
 	if (!absent->nr)
@@ -457,8 +458,12 @@ static int check_absent(const struct realised *realised, const char *group,
 	for (size_t i = 0; i < members->nr_groups && r == 0; i++) {
 		const struct member_group *other = &members->groups[i];
 
-		if (strchr(other->name, MEMBERS_FEED) && policy_members_are_blocks(other->name))
+		if (!policy_members_are_blocks(other->name))
+			continue;
+		if (policy_members_feed(other->name))
 			r = check_not_in_feed(other, absent);
+		else if (streq(other->name, policy_members_loaded(&arena, group)))
+			r = check_not_within(&other->list, group, absent);
 	}
 	return r;
 }

@@ -26,6 +26,7 @@
 #include "loader/state/rule_stats.h"
 #include "common/base/log.h"
 #include "loader/change/policies.h"
+#include "loader/denials/change_gate.h"
 #include "policy/compile/shares.h"
 #include "policy/language/model.h"
 #include "libdfw/pins/view_pins.h"
@@ -271,7 +272,7 @@ static int parse_update(struct policies *policies, struct arena *arena,
 	policy_inherit_ids(*policy, policies->realised->policy);
 	next->policy.ids = policy_displaced_ids(arena, *policy);
 	settle_starts(policies, arena, next, *policy);
-	return 0;
+	return change_gate_policy(policies->realised, update, *policy);
 }
 
 /* Returns the tier whose change is to be refused if the new policy leaves the host too little room

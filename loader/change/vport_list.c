@@ -9,7 +9,7 @@
 #include "loader/change/devices.h"
 #include "loader/change/enforce.h"
 #include "loader/state/vports.h"
-#include "loader/host/lockout.h"
+#include "loader/denials/change_gate.h"
 #include "common/base/log.h"
 #include "loader/change/remote_vports.h"
 #include "loader/change/vport_list.h"
@@ -337,7 +337,8 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 	return plan_unlisted_nics(&read, plans);
 }
 
-static int check_lockout(const struct vport_editor *editor, const struct plans *plans)
+static int pass_gate(const struct vport_editor *editor, const struct plans *plans,
+		     struct force force)
 {
 	_cleanup_free_ struct proposed_vport *vports =
 		must_have(calloc(plans->nr + 1, sizeof(*vports)));
@@ -348,7 +349,7 @@ static int check_lockout(const struct vport_editor *editor, const struct plans *
 		if (plans->list[i].vport)
 			vports[i].old = plans->list[i].vport->spec;
 	}
-	return lockout_check(editor, &change);
+	return change_gate(editor, &change, force);
 }
 
 /* Names the vports that will be added, changed and removed. */
@@ -448,8 +449,8 @@ int vports_apply(struct devices *devices, const struct vport_list *list, struct 
 	_cleanup_plans_ struct plans plans = {};
 	int r = make_plans(devices->editor, list, &plans);
 
-	if (r == 0 && !is_waived_by_name(list->request->force, CHECK_LOCKOUT))
-		r = check_lockout(devices->editor, &plans);
+	if (r == 0)
+		r = pass_gate(devices->editor, &plans, list->request->force);
 	if (r < 0)
 		return r;
 	report_plans(&plans, arena, result);

@@ -349,22 +349,3 @@ bool proposed_denial_names(struct proposed_state *state, const struct rule *rule
 		evaluate_add_owner(&arena, subject, &vport);
 	return evaluate_operands(subject, &rule->to, true);
 }
-
-const struct rule *proposed_restriction(struct proposed_state *state, const struct peer *peer)
-{
-	const struct policy_vport vport = proposed_peer_vport(peer);
-	const struct viewpoint at = {state, peer};
-	struct evaluator evaluator = evaluator_at(&at);
-	struct connection_end end = {.vport = &vport};
-	const struct rule *rule = NULL;
-
-	for (size_t i = 0; i < vport.nr_addresses && !rule; i++) {
-		end.address = &vport.addresses[i];
-		rule = evaluate_restriction(&evaluator, &end);
-	}
-	for (size_t i = 0; i < vport.nr_prefixes && !rule; i++) {
-		end.address = &vport.prefixes[i].address;
-		rule = evaluate_restriction(&evaluator, &end);
-	}
-	return rule;
-}

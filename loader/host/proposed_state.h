@@ -18,6 +18,12 @@ struct proposed_vport {
 	const struct vport_spec *spec; /* the new settings; NULL if the vport is deleted */
 };
 
+/* A change of the tags of any VM or machine. */
+struct proposed_retag {
+	const struct policy_vport *before;
+	const struct policy_vport *after; /* NULL if it is forgotten */
+};
+
 /* A zeroed struct changes nothing. */
 struct proposed_change {
 	const struct policy *policy;
@@ -30,6 +36,9 @@ struct proposed_change {
 
 	const struct proposed_vport *vports;
 	size_t nr_vports;
+	/* For VMs that `vports` lacks. The lockout check does not see these. */
+	const struct proposed_retag *retagged;
+	size_t nr_retagged;
 
 	const struct machine_set *machines; /* all machines outside, if any of them changes */
 
@@ -98,7 +107,5 @@ bool proposed_rule_applies(struct proposed_state *state, const struct rule *rule
 /* Whether the server is among those that a denying rule names after `to`, for this client. */
 bool proposed_denial_names(struct proposed_state *state, const struct rule *rule,
 			   const struct peer *client, const struct peer *server);
-/* Like evaluate_restriction(), for any address of the peer's vport. */
-const struct rule *proposed_restriction(struct proposed_state *state, const struct peer *peer);
 
 #endif

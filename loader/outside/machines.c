@@ -6,7 +6,7 @@
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/machines.h"
 #include "loader/change/vport_editor.h"
-#include "loader/host/lockout.h"
+#include "loader/denials/change_gate.h"
 #include "loader/realise/save.h"
 
 int machines_open(struct realised *realised)
@@ -222,6 +222,7 @@ int machines_plan(const struct vport_editor *editor, struct arena *arena,
 {
 	struct machine_plan plan = {arena, .before = &editor->realised->remote.machines->records};
 	_cleanup_machine_set_ struct machine_set *set = NULL;
+	struct force force = arguments->options.force;
 	int r;
 
 	list_for_each (edit, &arguments->machines) {
@@ -234,8 +235,9 @@ int machines_plan(const struct vport_editor *editor, struct arena *arena,
 		return fail_invalid("there can be at most %d machines outside", MACHINES_MAX);
 	set = machine_set_new(after);
 	r = check_new_addresses(&plan, editor->realised, set);
-	if (r == 0 && !is_waived(arguments->options.force, CHECK_LOCKOUT))
-		r = lockout_check(editor, &(struct proposed_change){.machines = set});
+	force_spend(&force, CHECK_LOCKOUT);
+	if (r == 0)
+		r = change_gate(editor, &(struct proposed_change){.machines = set}, force);
 	/* The changes must outlive the present set, which applying them frees. */
 	record_copy(machine_change_list, arena, changes, &plan.changes);
 	return r;

@@ -18,8 +18,7 @@
 #include "loader/serve/follower_socket.h"
 #include "common/base/json.h"
 #include "loader/guards/bridge_guard.h"
-#include "loader/host/lockout.h"
-#include "loader/host/lost_denials.h"
+#include "loader/denials/change_gate.h"
 #include "loader/change/policies.h"
 #include "loader/change/uplinks.h"
 #include "loader/hooks/attach.h"
@@ -102,18 +101,15 @@ static int check_membership(const struct dfwd_request *request, struct arena *ar
 		.revoked_host = arguments->revoked,
 		.forgets_host = arguments->forgets,
 	};
-	int r = 0;
+	struct force force = arguments->force;
 
 	(void)arena, (void)result;
 	if (arguments->readdressed) {
 		snprintf(moved.name, sizeof(moved.name), "%s", arguments->readdressed);
 		change.moved = &moved;
 	}
-	if (!is_waived(arguments->force, CHECK_LOCKOUT))
-		r = lockout_check(&request->d->editor, &change);
-	if (r == 0 && !is_waived_by_name(arguments->force, CHECK_LOST_DENIAL))
-		r = lost_denials_check(&request->d->editor, &change);
-	return r;
+	force_spend(&force, CHECK_LOCKOUT);
+	return change_gate(&request->d->editor, &change, force);
 }
 DFWD_SERVES(membership_check, check_membership);
 

@@ -10,7 +10,7 @@
 #include "loader/change/covered_vports.h"
 #include "loader/change/groups.h"
 #include "common/base/addr.h"
-#include "loader/host/lockout.h"
+#include "loader/denials/change_gate.h"
 #include "loader/serve/group_commands.h"
 #include "loader/serve/request.h"
 
@@ -20,7 +20,7 @@
 /* Whether the list must not cover a vport. Nobody reviews a feed, and a rule may deny its group. */
 static bool must_spare_vports(const char *name)
 {
-	return policy_members_are_blocks(name) || strchr(name, MEMBERS_FEED);
+	return policy_members_are_blocks(name) || policy_members_feed(name);
 }
 
 /* Whether rules select the vport by this address space, although it is in the default one. */
@@ -67,21 +67,21 @@ static int check_change(const struct dfwd *d, struct arena *arena,
 {
 	const struct proposed_change proposed = {
 		.group = change->name, .members = list, .action = action};
-	bool skips_lockout = is_waived_by_name(change->force, CHECK_LOCKOUT);
+	struct force force = change->force;
 	int r = 0;
 
 	if (action == MEMBERS_REMOVE)
-		skips_lockout = is_waived(change->force, CHECK_LOCKOUT);
+		force_spend(&force, CHECK_LOCKOUT);
 	else
-		r = check_space(d, change->name);
+		r = check_space(d, policy_members_single(arena, change->name));
 	if (r < 0)
 		return r;
 	if (action != MEMBERS_REMOVE && must_spare_vports(change->name))
 		*covered = covered_vports_after(&d->editor, arena, change->name, list);
-	if (!skips_lockout)
-		r = lockout_check(&d->editor, &proposed);
+	r = change_gate(&d->editor, &proposed, force);
 	if (r == 0 && covered->nr && !is_waived(change->force, CHECK_COVERED_VPORT))
-		return covered_vports_refuse(arena, change->name, covered);
+		return covered_vports_refuse(arena, policy_members_single(arena, change->name),
+					     covered);
 	return r;
 }
 
@@ -110,12 +110,15 @@ static const char *describe_cover(struct arena *arena, const struct packed_list 
 static void find_still_covered(const struct group_members *members, struct arena *arena,
 			       const struct prefix_list *removed, struct members_result *result)
 {
-	const size_t length = (size_t)(strchrnul(result->group, MEMBERS_ZONE) - result->group);
+	const char *single = policy_members_single(arena, result->group);
+	const char *loaded = policy_members_loaded(arena, single);
+	const size_t length = (size_t)(strchrnul(single, MEMBERS_ZONE) - single);
 
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		const char *name = members->groups[i].name;
 
-		if (strncmp(name, result->group, length) == 0 && name[length] == MEMBERS_FEED)
+		if (strncmp(name, single, length) == 0 &&
+		    policy_members_feed(name) == name + length + 1)
 			result->still_covered =
 				describe_cover(arena, &members->groups[i].list, removed);
 		if (result->still_covered) {
@@ -123,8 +126,22 @@ static void find_still_covered(const struct group_members *members, struct arena
 			return;
 		}
 	}
-	result->still_covered =
-		describe_cover(arena, group_members_of(members, result->group), removed);
+	result->still_covered = describe_cover(arena, group_members_of(members, single), removed);
+	if (!result->still_covered && loaded)
+		result->still_covered =
+			describe_cover(arena, group_members_of(members, loaded), removed);
+}
+
+/* Counts the single entries together with the loaded list. */
+static size_t count_members(const struct group_members *members, struct arena *arena,
+			    const char *name)
+{
+	const char *single = policy_members_single(arena, name);
+	const char *loaded = policy_members_loaded(arena, single);
+
+	if (!loaded)
+		return group_members_of(members, name)->nr;
+	return group_members_of(members, single)->nr + group_members_of(members, loaded)->nr;
 }
 
 /* Applies the update of a command, which adds, removes, or does both to replace a list. */
@@ -157,10 +174,10 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	if (!arguments->dry_run)
 		result->unsaved = groups_sync(&d->realised) < 0;
 	result->group = update->group;
-	result->members = group_members_of(&d->realised.members, update->group)->nr;
+	result->members = count_members(&d->realised.members, arena, update->group);
 	if (arguments->dry_run)
 		result->members += plan.joining.nr - plan.leaving.nr;
-	if (!arguments->dry_run && !arguments->if_present)
+	if (!arguments->dry_run && !plan.adds)
 		find_still_covered(&d->realised.members, arena, &plan.leaving, result);
 	if (plan.adds && policy_members_are_blocks(update->group))
 		result->ignored_by = covered_vports_monitoring(&d->editor, arena, update->group);
@@ -350,7 +367,8 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 
 	if (!policy_members_target(d->realised.policy, change->name, NULL) &&
 	    !removes_kept_members(&d->realised, arguments))
-		return fail_with(CODED(NO_GROUP, .group = change->name));
+		return fail_with(
+			CODED(NO_GROUP, .group = policy_members_single(arena, change->name)));
 	d->realised.trim = true;
 	if (arguments->replace)
 		action = MEMBERS_REPLACE;

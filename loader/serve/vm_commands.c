@@ -112,7 +112,8 @@ static int undo_changes(const struct dfwd_request *request, struct arena *arena,
 	for (size_t i = 0; i < arguments->earlier.nr && r == 0; i++)
 		r = vm_edit_plan_undo(&edit, &arguments->earlier.items[i]);
 	if (r == 0)
-		r = vm_edit_check(&edit, (struct force){.checks = CHECK_LOCKOUT});
+		r = vm_edit_check(&edit,
+				  (struct force){.checks = CHECK_LOCKOUT | CHECK_LOST_DENIAL});
 	if (r < 0)
 		return r;
 	return vm_edit_commit(&edit, &request->reply->call->audited, &request->reply->errors);

@@ -10,7 +10,7 @@
 #include "loader/change/vms.h"
 #include "loader/change/vport_list.h"
 #include "loader/host/host_spec.h"
-#include "loader/host/lockout.h"
+#include "loader/denials/change_gate.h"
 #include "loader/host/own_host.h"
 #include "loader/state/vports.h"
 
@@ -498,7 +498,7 @@ static int check_change(const struct vport_editor *editor, const struct spec_cha
 	return remote_vports_conflict(&editor->realised->remote, change->spec, vport->spec);
 }
 
-static int check_lockout(const struct vm_edit *edit)
+static int pass_gate(const struct vm_edit *edit, struct force force)
 {
 	struct proposed_vport *vports =
 		arena_new(edit->arena, struct proposed_vport, edit->changes.nr);
@@ -507,7 +507,7 @@ static int check_lockout(const struct vm_edit *edit)
 	list_for_each (change, &edit->changes)
 		vports[proposed.nr_vports++] =
 			(struct proposed_vport){.old = change->vport->spec, .spec = change->spec};
-	return lockout_check(edit->editor, &proposed);
+	return change_gate(edit->editor, &proposed, force);
 }
 
 int vm_edit_check(const struct vm_edit *edit, struct force force)
@@ -516,8 +516,8 @@ int vm_edit_check(const struct vm_edit *edit, struct force force)
 
 	for (size_t i = 0; i < edit->changes.nr && r == 0; i++)
 		r = check_change(edit->editor, &edit->changes.items[i]);
-	if (r == 0 && edit->changes.nr && !is_waived_by_name(force, CHECK_LOCKOUT))
-		r = check_lockout(edit);
+	if (r == 0 && edit->changes.nr)
+		r = pass_gate(edit, force);
 	return r;
 }
 

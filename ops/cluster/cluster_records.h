@@ -145,14 +145,18 @@ static inline bool member_belongs(const struct member_status *member)
 	F(string, staged_at, VIEWER, "when it was staged")
 RECORD_DECLARE(staged_policy_info, STAGED_POLICY_INFO_FIELDS);
 
-#define SAVED_POLICIES_FIELDS(F)                                                              \
-	F(optional_i64, went_back_to, VIEWER,                                                 \
-	  "the generation whose policy is active again, since the newest was not confirmed; " \
-	  "null: the newest is active")                                                       \
-	F(u32, unconfirmed, VIEWER,                                                           \
-	  "the generation of the commit-confirm, if other parts have changed since",          \
-	  .omit_empty = true)                                                                 \
-	F(optional_staged_policy_info, staged_policy, VIEWER,                                 \
+#define SAVED_POLICIES_FIELDS(F)                                                                 \
+	F(optional_i64, went_back_to, VIEWER,                                                    \
+	  "the generation whose policy is active again, since the newest was not confirmed; "    \
+	  "null: the newest is active")                                                          \
+	F(u32, unconfirmed, VIEWER,                                                              \
+	  "the generation of the commit-confirm, if other parts have changed since",             \
+	  .omit_empty = true)                                                                    \
+	F(optional_string, unconfirmed_by, VIEWER, "the user whose change awaits confirmation",  \
+	  .omit_empty = true)                                                                    \
+	F(u32, returns_to, VIEWER, "the generation whose policy returns without a confirmation", \
+	  .omit_empty = true)                                                                    \
+	F(optional_staged_policy_info, staged_policy, VIEWER,                                    \
 	  "the policy of `policy stage`; null: none")
 RECORD_DECLARE(saved_policies, SAVED_POLICIES_FIELDS);
 

@@ -52,6 +52,8 @@ RECORD_DECLARE(group_address, GROUP_ADDRESS_FIELDS);
 	  "an address, a prefix, or another member in the policy's language")                      \
 	F(optional_string, network, TENANT, "only if it was added with --network: where it holds", \
 	  .omit_empty = true)                                                                      \
+	F(boolean, from_file, TENANT, "true: it is in the group's loaded list",                    \
+	  .omit_empty = true)                                                                      \
 	F(optional_string, feed, VIEWER, "the feed that lists it", .omit_empty = true)             \
 	F(boolean, added, TENANT, "true: `group add` added it; false: the policy names it")        \
 	F(optional_i64, left_s, TENANT, "seconds until it expires; null: it stays")                \
@@ -78,7 +80,7 @@ json_t *encode_prefixes(struct arena *arena, const struct prefix_list *list);
 	  .required = true)                                                                  \
 	F(i64, seconds, TENANT, "added members expire after this time")                      \
 	F(optional_string, reason, OPERATOR, "why they are added", .omit_empty = true)       \
-	F(force, force, OPERATOR, FORCE_HELP)
+	F(force, force, TENANT, FORCE_HELP)
 RECORD_DECLARE(members_change, MEMBERS_CHANGE_FIELDS);
 
 #define GROUP_CHANGE_ARGUMENTS_FIELDS(F)                                                      \
@@ -87,10 +89,12 @@ RECORD_DECLARE(members_change, MEMBERS_CHANGE_FIELDS);
 	F(boolean, dry_run, TENANT, "change nothing, and count by this host's members")
 RECORD_DECLARE(group_change_arguments, GROUP_CHANGE_ARGUMENTS_FIELDS);
 
-#define GROUP_ADD_ARGUMENTS_FIELDS(F)                                   \
-	F(group_change_arguments, common, TENANT, "", .embedded = true) \
-	F(boolean, replace, TENANT,                                     \
-	  "true: then remove all other members that were added at run time")
+#define GROUP_ADD_ARGUMENTS_FIELDS(F)                                                            \
+	F(group_change_arguments, common, TENANT, "", .embedded = true)                          \
+	F(boolean, exact, OPERATOR, "true: the group has no loaded list, as that of a follower") \
+	F(boolean, from_file, TENANT, "true: the members belong to the group's loaded list")     \
+	F(boolean, replace, TENANT,                                                              \
+	  "true: likewise, and then remove the other members of that list")
 RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 
 #define MEMBERS_RESULT_FIELDS(F)                                                                   \
@@ -102,6 +106,8 @@ RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 	F(u64, members, TENANT, "current number of members added at run time")                     \
 	F(u64, permanent, TENANT,                                                                  \
 	  "members that stay for good although a time is given; absent: none", .omit_empty = true) \
+	F(u64, spared, TENANT, "after replacing: the single entries, which stay",                  \
+	  .omit_empty = true)                                                                      \
 	F(boolean, local, TENANT, "true: only this non-operator host has changed",                 \
 	  .omit_empty = true)                                                                      \
 	F(covered_vport_list, covered, VIEWER,                                                     \

@@ -258,8 +258,9 @@ static int compare_added(const void *a, const void *b)
 static int add_member_rows(struct group_reading *reading, const struct member_group *some,
 			   struct listed_member_list *members)
 {
-	const char *feed = strchr(some->name, MEMBERS_FEED);
-	const char *network = strchr(some->name, MEMBERS_ZONE);
+	const char *feed = policy_members_feed(some->name);
+	const char *network =
+		strchr(policy_members_single(reading->arena, some->name), MEMBERS_ZONE);
 	const size_t nr = some->list.nr;
 	_cleanup_prefixes_ struct prefix_list list = packed_list_unpack(&some->list);
 	struct group_prefix *added = list.items;
@@ -268,7 +269,7 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 	int r = 0;
 
 	if (feed)
-		feed = arena_strdup(reading->arena, feed + 1);
+		feed = arena_strdup(reading->arena, feed);
 	if (network)
 		network = arena_strdup(reading->arena, network + 1);
 	if (nr)
@@ -288,6 +289,7 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 			.member = row.address,
 			.network = network,
 			.feed = feed,
+			.from_file = policy_members_are_loaded(some->name),
 			.added = true,
 			.left_s = row.left_s,
 		};

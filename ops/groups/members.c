@@ -5,6 +5,7 @@
 
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/policy/group_members.h"
+#include "libdfw/model/policy/policy_members.h"
 #include "ops/groups/changes.h"
 
 /* The timeout for other hosts is AWAIT_MS, plus 1 ms for every MEMBERS_PER_MS members. */
@@ -12,6 +13,7 @@
 #define MEMBERS_PER_MS 10
 
 #define MAX_WITH_REASON 200000 /* in one command, since each reason is a row of state.db */
+#define FEW_SINGLES	2      /* a list may well share so many entries with the single ones */
 
 /* ---- The steps ------------------------------------------------------------------------------- */
 
@@ -181,6 +183,24 @@ static int change_members(const struct dfw_context *context, const struct update
 	return 0;
 }
 
+/* Returns the number of members that a removal would find, or a negative errno. */
+static int64_t count_present(const struct dfw_context *context, const struct update *removal)
+{
+	struct dfw_context here = *context;
+	struct update trial = *removal;
+	struct members_result result;
+	int r;
+
+	trial.arguments.dry_run = trial.arguments.if_present = true;
+	here.local = !context->host;
+	r = send_update(&here, &trial, &result);
+	if (status_of(r) == DFW_UNREACHABLE && !context->local && !context->host)
+		r = check_elsewhere(context, &trial, r, &result);
+	if (r < 0)
+		return r;
+	return result.removed.value;
+}
+
 /* ---- Replacing ------------------------------------------------------------------------------- */
 
 /* The members to add and to remove, so that a group equals a list. */
@@ -273,13 +293,14 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 						  .members = TAKE_PTR(update.arguments.removed)};
 	}
 	/* Skip the checks for the differences, since the replacement has passed them as a whole. */
-	change->force.checks = CHECK_LOCKOUT | CHECK_COVERED_VPORT;
+	change->force.checks = CHECK_LOCKOUT | CHECK_COVERED_VPORT | CHECK_LOST_DENIAL;
 	r = change_members(context, &update, &done);
 	if (r < 0)
 		return r;
 	keep_highest(result, &done);
 	result->members = done.members;
 	result->local = done.local;
+	result->still_covered = result->feed = NULL;
 	return 0;
 }
 
@@ -316,32 +337,121 @@ static int count_change(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 
-static int add_members(const struct dfw_context *context, struct arena *arena,
-		       const struct group_add_arguments *arguments, struct members_result *result)
+/* Whether the single entries are evidently an earlier version of a group's first list. */
+static bool is_earlier_version(const struct members_result *result, size_t nr_listed,
+			       size_t nr_common)
+{
+	const bool is_first = result->added.value == (int64_t)nr_listed && !result->removed.value;
+
+	return is_first && nr_common > FEW_SINGLES && nr_common > nr_listed / 2;
+}
+
+/* After a replacement, removes all single entries if that is forced. Of an earlier version of the
+ * list it removes those that the list has now. */
+static int settle_single_entries(const struct dfw_context *context, struct arena *arena,
+				 const struct group_change_arguments *arguments,
+				 struct members_result *result)
+{
+	const struct members_change nothing = {
+		.name = arguments->change.name,
+		.members = encode_prefixes(arena, &(struct prefix_list){}),
+		.force = {CHECK_LOCKOUT | CHECK_LOST_DENIAL}};
+	const struct members_compare_arguments comparison = {nothing, .remove = true};
+	struct update update = {.arena = arena, .arguments = {nothing, .if_present = true}};
+	_cleanup_(replacement_free) struct replacement singles = {};
+	_cleanup_prefixes_ struct prefix_list listed = {}, others = {};
+	struct prefix_list *leaving = &singles.extra;
+	struct members_result done;
+	int r = find_replacement(context, arena, &operation_members_compare, &comparison, &singles);
+
+	if (r < 0 || !singles.nr)
+		return r;
+	r = unite_prefixes(&listed, arguments->change.members);
+	if (r < 0)
+		return r;
+	prefix_list_change(&others, leaving, true);
+	prefix_list_remove(&others, &listed);
+	if (is_waived_by_name(arguments->change.force, CHECK_LOST_DENIAL))
+		result->removed.value += (int64_t)others.nr;
+	else if (is_earlier_version(result, listed.nr, singles.nr - others.nr))
+		prefix_list_remove(leaving, &others);
+	else
+		prefix_list_free(leaving);
+	result->spared = singles.nr - leaving->nr;
+	result->members = listed.nr + result->spared;
+	if (!leaving->nr || arguments->dry_run)
+		return 0;
+	update.arguments.change.members = encode_prefixes(arena, leaving);
+	return change_members(context, &update, &done);
+}
+
+/* Without a list of its own, a file's entries cannot be told from single ones. */
+static int check_nothing_removed(const struct dfw_context *context, struct arena *arena,
+				 const struct members_change *change)
+{
+	const struct members_compare_arguments comparison = {.change = *change, .replace = true};
+	struct members_result result = {};
+	const int r = count_change(context, arena, &comparison, &result);
+
+	if (r < 0 || !result.removed.value)
+		return r;
+	return fail_detail(
+		ERROR_LOST_DENIAL,
+		"this network has no list of its own for files, so the %jd members to be "
+		"removed may be single entries; nothing was changed; give "
+		"--force=lost-denial if that is meant",
+		(intmax_t)result.removed.value);
+}
+
+/* Adds to the one list that `change` names, or replaces it. */
+static int add_to_list(const struct dfw_context *context, struct arena *arena,
+		       const struct group_add_arguments *arguments,
+		       const struct members_change *change, struct members_result *result)
 {
 	const struct group_change_arguments *common = &arguments->common;
-	const struct members_compare_arguments comparison = {.change = common->change,
+	const struct members_compare_arguments comparison = {.change = *change,
 							     .replace = arguments->replace};
 	const struct update update = {
 		.arena = arena,
 		.adds = true,
 		.everywhere = common->everywhere,
-		.arguments.change = common->change,
+		.arguments.change = *change,
 	};
-	int r = given_reason_check(common->change.reason);
+	int r;
 
-	if (r < 0)
-		return r;
-	if (common->change.reason && prefix_list_packed(common->change.members) > MAX_WITH_REASON)
-		return fail_invalid("reason: can be given for at most %d members", MAX_WITH_REASON);
 	if (common->dry_run)
 		return count_change(context, arena, &comparison, result);
 	if (!arguments->replace)
 		return change_members(context, &update, result);
-	r = replace_members(context, arena, &common->change, result);
+	r = replace_members(context, arena, change, result);
 	if (r == 0 && result->local && common->everywhere)
 		reply_lacks(context, NULL, "they obey only operator hosts");
 	return r;
+}
+
+static int add_members(const struct dfw_context *context, struct arena *arena,
+		       const struct group_add_arguments *arguments, struct members_result *result)
+{
+	struct members_change change = arguments->common.change;
+	const char *loaded = policy_members_loaded(arena, change.name);
+	const bool loads = (arguments->replace || arguments->from_file) && !arguments->exact &&
+			   !policy_members_feed(change.name);
+	int r = given_reason_check(change.reason);
+
+	if (r < 0)
+		return r;
+	if (change.reason && prefix_list_packed(change.members) > MAX_WITH_REASON)
+		return fail_invalid("reason: can be given for at most %d members", MAX_WITH_REASON);
+	if (loads && loaded)
+		change.name = loaded;
+	else if (loads && arguments->replace && !is_waived_by_name(change.force, CHECK_LOST_DENIAL))
+		r = check_nothing_removed(context, arena, &change);
+	if (r == 0)
+		r = add_to_list(context, arena, arguments, &change, result);
+	result->group = arguments->common.change.name;
+	if (r < 0 || !loads || !loaded || !arguments->replace)
+		return r;
+	return settle_single_entries(context, arena, &arguments->common, result);
 }
 OPERATION_RUNS(group_add, add_members);
 
@@ -354,22 +464,53 @@ const struct operation operation_group_add = {
 	.run = stub_group_add,
 };
 
+/* Removes the members from the single entries and from the loaded list, whichever have them. */
+static int remove_from_both(const struct dfw_context *context, struct update *single, bool dry_run,
+			    struct members_result *result)
+{
+	const char *name = single->arguments.change.name;
+	struct members_compare_arguments comparison = {single->arguments.change, .remove = true};
+	struct update loaded = *single;
+	struct members_result first = {};
+	int64_t nr_loaded = 0, nr_single;
+	int r;
+
+	loaded.arguments.change.name = policy_members_loaded(single->arena, name);
+	if (loaded.arguments.change.name)
+		nr_loaded = count_present(context, &loaded);
+	if (nr_loaded < 0 && failure_error((int)nr_loaded).code == ERROR_LOST_DENIAL)
+		return (int)nr_loaded;
+	failure_forget();
+	if (dry_run) {
+		r = count_change(context, single->arena, &comparison, result);
+		result->removed.value += MAX(nr_loaded, 0);
+		return r;
+	}
+	if (nr_loaded <= 0)
+		return change_members(context, single, result);
+	nr_single = count_present(context, single);
+	if (nr_single < 0)
+		return (int)nr_single;
+	single->arguments.if_present = loaded.arguments.if_present = true;
+	r = nr_single ? change_members(context, single, &first) : 0;
+	if (r == 0)
+		r = change_members(context, &loaded, result);
+	result->group = name;
+	result->removed.value += first.removed.value;
+	return r;
+}
+
 static int delete_members(const struct dfw_context *context, struct arena *arena,
 			  const struct group_change_arguments *arguments,
 			  struct members_result *result)
 {
-	const struct members_compare_arguments comparison = {.change = arguments->change,
-							     .remove = true};
-	const struct update update = {
+	struct update update = {
 		.arena = arena,
 		.everywhere = arguments->everywhere,
 		.arguments.change = arguments->change,
 	};
-	int r;
+	const int r = remove_from_both(context, &update, arguments->dry_run, result);
 
-	if (arguments->dry_run)
-		return count_change(context, arena, &comparison, result);
-	r = change_members(context, &update, result);
 	/* An editor does not see feeds. */
 	if (r < 0 || !result->feed || context->view)
 		return r;

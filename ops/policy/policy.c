@@ -3,6 +3,8 @@
  * libdfw/model/policy/generation.h. */
 #include "ops/policy/assertions.h"
 #include "ops/policy/delegation.h"
+#include "ops/policy/drift.h"
+#include "common/base/clock.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
@@ -20,6 +22,10 @@
 #include "ops/rpc/instance.h"
 
 #define SLICE_MS 5000 /* the longest wait in a single policy-wait request */
+/* A file is applied again after another write has come first, once this host has that write. */
+#define APPLY_TRIES	 20
+#define CATCH_UP_MS	 10000
+#define CATCH_UP_POLL_MS 20
 
 /* ---- Checking -------------------------------------------------------------------------------- */
 
@@ -86,6 +92,7 @@ static struct change_checks checks_of(const struct policy_change *change)
 {
 	switch (kind_of_change(change)) {
 	case CHANGE_APPLY:
+	case CHANGE_ADOPT:
 	case CHANGE_EDIT:
 		return (struct change_checks){.parts = true,
 					      .followers = true,
@@ -93,6 +100,7 @@ static struct change_checks checks_of(const struct policy_change *change)
 					      .other_hosts = true,
 					      .new_files = true};
 	case CHANGE_PROMOTE:
+	case CHANGE_FOUND:
 		return (struct change_checks){
 			.parts = true, .followers = true, .groups = true, .other_hosts = true};
 	case CHANGE_RULE_ADD:
@@ -138,6 +146,8 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 	update->author.by_editor = context->view != NULL;
 	update->confirm = options->confirm_s;
 	update->allow_lockout = skips_lockout_check(change);
+	update->allow_lost_denial = is_waived_by_name(options->force, CHECK_LOST_DENIAL);
+	update->allow_void_denial = is_waived_by_name(options->force, CHECK_VOID_DENIAL);
 	update->skips_newer = is_waived_by_name(change->force, CHECK_NEWER_POLICY);
 	/* Only new files and editors' changes undergo these checks. */
 	if (!context->view && !checks_of(change).new_files)
@@ -168,14 +178,6 @@ static int wait_for_hosts(const struct dfw_context *context, struct arena *arena
 static bool is_worth_waiting(const struct policy_rollout *rollout)
 {
 	return rollout->realised.value || (rollout->hosts.nr && !rollout->hosts.items[0].error);
-}
-
-static int refuse_stale(const char *who, uint32_t generation)
-{
-	return with_code(CODED(STALE, .generation = generation),
-			 fail(-ESTALE,
-			      "%s has created generation %u in the meantime; nothing was changed",
-			      who, generation));
 }
 
 /* Completes the request, and checks that the other hosts can accept it. */
@@ -213,7 +215,7 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	if (reply.stale)
-		return refuse_stale("somebody", reply.written.generation);
+		return policy_change_refuse_stale(NULL, reply.written.generation);
 	*written = reply.written;
 	written->blockers = change->blockers;
 
@@ -341,8 +343,10 @@ static int check_texts(const struct dfw_context *context, struct arena *arena,
 
 	if (context->view && !change->options->dry_run)
 		r = check_base_confirmed(arena, change);
+	if (r == 0 && change_is_of_file(kind_of_change(change)))
+		r = drift_check_file(context, arena, change);
 	/* An editor's parts have been admitted already. */
-	if (checks.parts && !context->view) {
+	if (r == 0 && checks.parts && !context->view) {
 		r = policy_change_check_tenants(arena, change);
 		if (r == 0)
 			r = assertions_check_change(context->instance, arena, change);
@@ -397,7 +401,7 @@ static int try_update(const struct dfw_context *context, struct arena *arena,
 		update.confirm = (struct optional_i64){};
 	r = ask_to_try(context, arena, &update, is_dry_run, &reply);
 	if (r == 0 && reply.stale)
-		return refuse_stale("somebody", reply.written.generation);
+		return policy_change_refuse_stale(NULL, reply.written.generation);
 	return r;
 }
 
@@ -411,13 +415,14 @@ int policy_change_check(const struct dfw_context *context, struct arena *arena,
 	change->whole = bundle_without_followed(arena, &change->whole);
 	if (!context->view)
 		change->force = change->options->force;
+	r = policy_change_check_base(context, arena, change);
+	if (r < 0)
+		return r;
 	if (!context->view && !change->is_blind)
 		delegation_add_parts(context->instance, arena, NULL, change);
 	r = check_texts(context, arena, change);
 	if (r < 0)
 		return r;
-	if (change->options->if_match)
-		policy_change_expect_all(arena, change);
 	r = prepare_update(context, arena, change);
 	if (r < 0)
 		return r;
@@ -437,7 +442,11 @@ static int write_checked(const struct dfw_context *context, struct arena *arena,
 	r = returning_groups_clear(context, arena, change);
 	if (r < 0)
 		return r;
-	return send_change(context, arena, change, written);
+	r = send_change(context, arena, change, written);
+	if (r < 0 && change->stale_members.nr && !context->view)
+		return fail(r, "%s; but the former members of %s are deleted", failure_text(r),
+			    strings_joined(arena, &change->stale_members, ", "));
+	return r;
 }
 
 int policy_change_write(const struct dfw_context *context, struct arena *arena,
@@ -521,13 +530,12 @@ static struct policy_bundle without_existing_parts(struct arena *arena,
 	return texts;
 }
 
-static int apply_policy(const struct dfw_context *context, struct arena *arena,
-			const struct policy_apply_arguments *arguments,
-			struct policy_apply_result *result)
+static int apply_texts(const struct dfw_context *context, struct arena *arena,
+		       const struct policy_apply_arguments *arguments, enum change_kind kind,
+		       struct policy_apply_result *result)
 {
 	struct policy_change change = {.options = &arguments->options,
-				       .update.author.cause =
-					       change_cause_of(arena, CHANGE_APPLY, NULL)};
+				       .update.author.cause = change_cause_of(arena, kind, NULL)};
 	struct policy_bundle texts = arguments->bundle;
 	int r = begin_replacing(context, arena, &change);
 	const bool keeps_parts = !change.is_blind && !context->view;
@@ -551,23 +559,82 @@ static int apply_policy(const struct dfw_context *context, struct arena *arena,
 			policy_change_expect(arena, &change, *part);
 	return policy_change_write(context, arena, &change, result);
 }
+
+int policy_take_into_cluster(const struct dfw_context *context, struct arena *arena,
+			     const struct policy_bundle *texts, struct policy_apply_result *result)
+{
+	const struct policy_apply_arguments arguments = {
+		.bundle = *texts,
+		.options = {.force = {CHECKS_ALL}, .comment = "taken into the cluster"}};
+
+	return apply_texts(context, arena, &arguments, CHANGE_FOUND, result);
+}
+
+/* Waits until this host has the generation. Returns false if that takes too long. */
+static bool catches_up(const char *instance, uint32_t generation)
+{
+	for (int waited_ms = 0; waited_ms < CATCH_UP_MS; waited_ms += CATCH_UP_POLL_MS) {
+		unsigned int active;
+
+		if (revisions_active(instance, &active) == 0 && active >= generation)
+			return true;
+		sleep_ms(CATCH_UP_POLL_MS);
+	}
+	return false;
+}
+
+static int refuse_lagging(uint32_t generation)
+{
+	return with_code(CODED(STALE, .generation = generation),
+			 fail(-ESTALE,
+			      "this host lacks generation %u, whose edits the file might undo; "
+			      "nothing was changed; apply it on another host, or give "
+			      "--force=lost-denial",
+			      generation));
+}
+
+static int apply_policy(const struct dfw_context *context, struct arena *arena,
+			const struct policy_apply_arguments *arguments,
+			struct policy_apply_result *result)
+{
+	const struct policy_base *base = &arguments->options.base;
+	int r = apply_texts(context, arena, arguments, CHANGE_APPLY, result);
+
+	if (base->generation.set || base->countdown.set)
+		return r;
+	for (int i = 1; i < APPLY_TRIES && r == -ESTALE; i++) {
+		const uint32_t newest = failure_error(r).about.generation;
+
+		if (!catches_up(context->instance, newest))
+			return refuse_lagging(newest);
+		r = apply_texts(context, arena, arguments, CHANGE_APPLY, result);
+	}
+	return r;
+}
 OPERATION_RUNS(policy_apply, apply_policy);
 
 static int apply_edited(const struct dfw_context *context, struct arena *arena,
 			const struct policy_edit_arguments *arguments,
 			struct policy_apply_result *result)
 {
-	struct policy_change change = {.options = &arguments->options,
-				       .update.author.cause =
-					       change_cause_of(arena, CHANGE_EDIT, NULL)};
+	const enum change_kind kind = arguments->is_file ? CHANGE_APPLY : CHANGE_EDIT;
+	const struct optional_i64 base = arguments->options.base.generation;
+	struct write_options options = arguments->options;
+	struct policy_change change = {.options = &options,
+				       .update.author.cause = change_cause_of(arena, kind, NULL)};
 	struct policy_bundle texts = arguments->bundle;
-	int r = policy_change_begin(context, arena, &change);
+	int r;
 
+	if (!base.set)
+		return fail_invalid("base: give the \"generation\" of policy-text before the edit");
+	r = policy_change_begin(context, arena, &change);
 	if (r < 0)
 		return r;
-	if (!policy_change_rebase(context, arena, &change, arguments->base, &texts))
-		return refuse_stale(string_or(change.base.author.who, "somebody"),
-				    change.base.policy.generation);
+	if (!policy_change_rebase(context, arena, &change, base.value, &texts))
+		return policy_change_refuse_stale(change.base.author.who,
+						  change.base.policy.generation);
+	/* The rebase has brought the texts up to date. */
+	options.base.generation = SOME_I64(change.base.policy.generation);
 	r = policy_change_edit(context, arena, &texts, &change);
 	if (r < 0)
 		return r;
@@ -575,13 +642,36 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 }
 OPERATION_RUNS(policy_edit, apply_edited);
 
+/* Whether the caller says what it has seen of the policy. */
+static bool states_base(const struct write_options *options)
+{
+	return options->base.generation.set || options->base.countdown.value || options->if_match;
+}
+
+/* Nobody confirms a colleague's change without seeing it. */
+static int check_confirmer(const struct dfw_context *context, const struct policy_change *change)
+{
+	const struct policy_confirm *confirm = change->base.confirm;
+	const uint32_t tried = generation_unconfirmed(&change->base);
+
+	if (states_base(change->options) || is_same_user(confirm->owner, audit_user(context->user)))
+		return 0;
+	return with_code(
+		CODED(UNCONFIRMED, .generation = tried),
+		fail(-EINVAL,
+		     "generation %u is a change of %s: read it with `dfwctl policy diff %u "
+		     "%u`, and confirm it with --base %u",
+		     tried, confirm->owner, confirm->previous.generation, tried, tried));
+}
+
 /* Confirms the parts that await it, by writing them again without a rollback timer. The
  * confirmation thus reaches all hosts as a new generation. */
 static int confirm_policy(const struct dfw_context *context, struct arena *arena,
 			  const struct policy_confirm_arguments *arguments,
 			  struct written_policy *result)
 {
-	struct write_options options = {.wait_ms = arguments->wait_ms,
+	struct write_options options = {.base = arguments->base,
+					.wait_ms = arguments->wait_ms,
 					.if_match = arguments->if_match};
 	struct policy_change change = {.options = &options};
 	struct policy_apply_result applied = {};
@@ -595,6 +685,9 @@ static int confirm_policy(const struct dfw_context *context, struct arena *arena
 		return fail(-EINVAL,
 			    "the active policy, generation %u, is not awaiting confirmation",
 			    change.base.policy.generation);
+	r = check_confirmer(context, &change);
+	if (r < 0)
+		return r;
 	if (!change.base.confirm->began)
 		options.comment = change.base.author.comment;
 	tried = generation_tried_parts(arena, &change.base);
@@ -672,6 +765,63 @@ static int check_restored(const struct dfw_context *context, struct arena *arena
 	return 0;
 }
 
+/* Ends the running commit-confirm as its deadline would. */
+static void restore_confirmed(struct arena *arena, struct policy_change *change)
+{
+	const struct string_list tried = generation_tried_parts(arena, &change->base);
+
+	if (tried.nr)
+		change->update.parts = tried;
+	change->restored = change->base.confirm->previous;
+	change->whole = bundle_take_parts(arena, &change->whole, &change->restored.bundle,
+					  &change->update.parts);
+}
+
+/* Without a generation, a rollback means the last change. If a deadline or a colleague has undone
+ * that already, it must not undo the one before. */
+static int check_not_undone(const struct dfw_context *context, const struct policy_change *change)
+{
+	const struct policy_generation *active = &change->base;
+	const char *undoer = "its deadline";
+
+	if (generation_restores(active) &&
+	    !is_same_user(active->author.who, audit_user(context->user)))
+		undoer = active->author.who;
+	else if (!generation_went_back_to(active))
+		return 0;
+	return with_code(CODED(STALE, .generation = active->policy.generation),
+			 fail(-ESTALE,
+			      "the last change has been rolled back already, by %s; nothing was "
+			      "changed; to go further back, name a generation of `dfwctl policy "
+			      "history`",
+			      undoer));
+}
+
+/* Sets the parts and the texts of a rollback, and checks that they are what the caller means. */
+static int plan_rollback(const struct dfw_context *context, struct arena *arena,
+			 const struct policy_rollback_arguments *arguments,
+			 struct policy_change *change)
+{
+	const bool is_bare = !arguments->generation.set && !arguments->part && !context->view;
+	int r = 0;
+
+	if (is_bare && generation_unconfirmed(&change->base)) {
+		restore_confirmed(arena, change);
+		return 0;
+	}
+	if (is_bare)
+		r = check_not_undone(context, change);
+	if (r == 0)
+		r = find_restored(context, arena, arguments, change);
+	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
+		return daemon_fail(context, DFWD, -ECONNREFUSED);
+	if (r == 0)
+		r = check_restored(context, arena, change);
+	if (r == 0 && !states_base(change->options))
+		r = drift_check_rollback(context, arena, change);
+	return r;
+}
+
 /* Gives some parts the texts of an earlier generation, which every host has. */
 static int roll_back(const struct dfw_context *context, struct arena *arena,
 		     const struct policy_rollback_arguments *arguments,
@@ -685,11 +835,7 @@ static int roll_back(const struct dfw_context *context, struct arena *arena,
 	if (wanted.set && (wanted.value < 1 || wanted.value > UINT32_MAX))
 		return fail(-EINVAL, "generation: must be a number from 1");
 	if (r == 0)
-		r = find_restored(context, arena, arguments, &change);
-	if (r < 0 && daemon_running(context->instance, DFWD) == 0)
-		return daemon_fail(context, DFWD, -ECONNREFUSED);
-	if (r == 0)
-		r = check_restored(context, arena, &change);
+		r = plan_rollback(context, arena, arguments, &change);
 	if (r < 0)
 		return r;
 	if (!wanted.set && !change.is_blind)

@@ -29,6 +29,11 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 int policy_delegate(const struct dfw_context *context, struct arena *arena,
 		    const struct stored_token *token);
 
+/* Writes a host's policy as the first generation of the cluster that it has founded. Returns 0 or
+ * fail(). */
+int policy_take_into_cluster(const struct dfw_context *context, struct arena *arena,
+			     const struct policy_bundle *texts, struct policy_apply_result *result);
+
 /* Whether a host of the cluster is known to lack the written generation. */
 bool rollout_is_incomplete(const struct policy_rollout *rollout);
 

@@ -127,6 +127,68 @@ bool policy_change_rebase(const struct dfw_context *context, struct arena *arena
 	return true;
 }
 
+/* ---- What the caller has seen ---------------------------------------------------------------- */
+
+int policy_change_refuse_stale(const char *who, uint32_t generation)
+{
+	return with_code(CODED(STALE, .generation = generation),
+			 fail(-ESTALE,
+			      "%s has created generation %u in the meantime; nothing was changed",
+			      string_or(who, "somebody"), generation));
+}
+
+static int check_countdown(const struct policy_change *change)
+{
+	const struct optional_i64 seen = change->options->base.countdown;
+	const uint32_t active = change->base.policy.generation;
+
+	if (!seen.set || seen.value == generation_unconfirmed(&change->base))
+		return 0;
+	if (!generation_went_back_to(&change->base))
+		return policy_change_refuse_stale(change->base.author.who, active);
+	return with_code(
+		CODED(STALE, .generation = active),
+		fail(-ESTALE,
+		     "generation %u was not confirmed in time, and the policy of generation "
+		     "%u is active again; nothing was changed",
+		     active, generation_went_back_to(&change->base)));
+}
+
+/* Whether the parts that the change writes have had their present texts in this generation. */
+static bool parts_are_as_in(const struct dfw_context *context, struct arena *arena,
+			    const struct policy_change *change, int64_t generation)
+{
+	struct policy_generation seen;
+	struct string_list changed;
+
+	if (generation == change->base.policy.generation)
+		return true;
+	if (generation < 1 || generation > UINT32_MAX ||
+	    revisions_read(context->instance, (uint32_t)generation, arena, &seen) < 0)
+		return false;
+	if (context->view)
+		return context->view->is_current(context->view->data, &seen);
+	changed = bundle_changed_parts(arena, &generation_in_force(&seen)->bundle,
+				       texts_before(change));
+	return !parts_overlap(&changed, &change->update.parts);
+}
+
+int policy_change_check_base(const struct dfw_context *context, struct arena *arena,
+			     struct policy_change *change)
+{
+	const struct optional_i64 seen = change->options->base.generation;
+	const int r = check_countdown(change);
+
+	if (r < 0)
+		return r;
+	if (seen.set && !parts_are_as_in(context, arena, change, seen.value))
+		return policy_change_refuse_stale(change->base.author.who,
+						  change->base.policy.generation);
+	if (seen.set || change->options->base.countdown.set || change->options->if_match)
+		policy_change_expect_all(arena, change);
+	return 0;
+}
+
 /* ---- The operator's text and the tenants' parts ---------------------------------------------- */
 
 static void warn_of_lost_tiers(struct arena *arena, const struct policy *own,

@@ -73,6 +73,12 @@ int policy_change_edit(const struct dfw_context *context, struct arena *arena,
 bool policy_change_rebase(const struct dfw_context *context, struct arena *arena,
 			  const struct policy_change *change, int64_t generation,
 			  struct policy_bundle *texts);
+/* Refuses the change if the policy is no longer as the caller has seen it, by the option `base`.
+ * Otherwise lets the write make the same check. */
+int policy_change_check_base(const struct dfw_context *context, struct arena *arena,
+			     struct policy_change *change);
+/* Fails with -ESTALE: `who` has created the generation meanwhile. */
+int policy_change_refuse_stale(const char *who, uint32_t generation);
 /* Checks `whole` against an editor's scope and quotas. policy_change_texts() has done that. */
 int policy_change_admit(const struct policy_view *view, struct arena *arena,
 			struct policy_change *change);

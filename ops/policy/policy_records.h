@@ -36,8 +36,18 @@ OPERATION_DECLARE(policy_check, policy_check_arguments, policy_check_result);
 
 /* ---- Common to all changes ------------------------------------------------------------------- */
 
+/* What the caller has seen of the policy. policy_change_check_base() compares it. */
+#define POLICY_BASE_FIELDS(F)                                                         \
+	F(optional_i64, generation, TENANT,                                           \
+	  "change nothing if a part to be written has changed since this generation", \
+	  .key = "base")                                                              \
+	F(optional_i64, countdown, TENANT,                                            \
+	  "change nothing unless this generation is awaiting confirmation; 0: unless none is")
+RECORD_DECLARE(policy_base, POLICY_BASE_FIELDS);
+
 #define WRITE_OPTIONS_FIELDS(F)                                                     \
-	F(force, force, VIEWER, FORCE_HELP)                                         \
+	F(force, force, TENANT, FORCE_HELP)                                         \
+	F(policy_base, base, TENANT, "", .embedded = true)                          \
 	F(optional_string, comment, TENANT, "the reason, for `policy history`")     \
 	F(optional_i64, confirm_s, VIEWER,                                          \
 	  "roll back after so many seconds unless it is confirmed")                 \
@@ -115,10 +125,11 @@ RECORD_DECLARE(policy_apply_result, POLICY_APPLY_RESULT_FIELDS);
 #define POLICY_EDIT_ARGUMENTS_FIELDS(F)                         \
 	F(policy_bundle, bundle, TENANT, "", .embedded = true)  \
 	F(write_options, options, TENANT, "", .embedded = true) \
-	F(i64, base, TENANT, "the \"generation\" of policy-text before the edit", .required = true)
+	F(boolean, is_file, TENANT, "the texts come from a file, as for policy-apply")
 RECORD_DECLARE(policy_edit_arguments, POLICY_EDIT_ARGUMENTS_FIELDS);
 
 #define POLICY_CONFIRM_ARGUMENTS_FIELDS(F)                            \
+	F(policy_base, base, VIEWER, "", .embedded = true)            \
 	F(optional_i64, wait_ms, VIEWER,                              \
 	  "wait so long until every active host enforces the policy") \
 	F(optional_string, if_match, VIEWER,                          \
@@ -215,6 +226,8 @@ RECORD_DECLARE(revision_origin, REVISION_ORIGIN_FIELDS);
 	  "time when it was rolled back for lack of confirmation; null: it was not")               \
 	F(optional_i64, went_back_to, TENANT, "the generation whose policy became active then")    \
 	F(u32, unconfirmed, TENANT, "the three fields above concern only this earlier generation", \
+	  .omit_empty = true)                                                                      \
+	F(boolean, not_confirmed, TENANT, "it needed a confirmation, and was rolled back instead", \
 	  .omit_empty = true)                                                                      \
 	F(optional_i64, previous, TENANT, "the generation whose policy was active before it")      \
 	F(optional_string, error, VIEWER, "only if its file cannot be read: why",                  \

@@ -5,7 +5,6 @@
 #include "libdfw/model/policy/followed_files.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "libdfw/store/members.h"
-#include "libdfw/store/policies.h"
 #include "policy/language/model.h"
 #include "policy/compile/group_effect.h"
 #include "ops/policy/preflight.h"
@@ -17,7 +16,7 @@ static int groups_with_members(const char *instance, struct arena *arena, struct
 	const int r = saved_members_names(instance, arena, &all);
 
 	list_for_each (name, &all)
-		if (!policy_members_are_blocks(*name) && !strchr(*name, MEMBERS_FEED))
+		if (!policy_members_are_blocks(*name) && !policy_members_feed(*name))
 			*list_push(arena, names) = *name;
 	return r;
 }
@@ -39,17 +38,6 @@ static struct string_list without_present(const char *instance, struct arena *ar
 		if (!hash_table_find_name(&present, *name))
 			*list_push(arena, &absent) = *name;
 	return absent;
-}
-
-/* Returns NULL if the texts have errors. */
-static struct policy *parse_quietly(const struct policy_bundle *bundle)
-{
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	struct policy *policy = NULL;
-
-	if (bundle_parse_texts(bundle, &policy, &errors) < 0)
-		policy_free(TAKE_PTR(policy));
-	return policy;
 }
 
 /* Returns the names whose groups the change defines anew. The groups of a tenant's part that has
@@ -81,54 +69,13 @@ static struct string_list defined_anew(struct arena *arena, struct policy_change
 	return found;
 }
 
-/* Refuses to remove members that the last generation with their group denies, since a rollback
- * would bring that denial back. A tenant cannot force a change, and frees its quota in this way. */
-static int check_removal(const struct dfw_context *context, const struct policy_change *change,
-			 const char *name)
-{
-	_cleanup_db_ struct db *db = NULL;
-	int r;
-
-	if (context->view || is_waived_by_name(change->force, CHECK_LOST_DENIAL))
-		return 0;
-	r = state_db_read(context->instance, &db);
-	if (r < 0)
-		return r;
-	for (uint32_t at = saved_generation_below(db, change->base.policy.generation + 1); at;
-	     at = saved_generation_below(db, at)) {
-		_cleanup_policy_ struct policy *policy = NULL;
-		_cleanup_arena_ struct arena arena = {};
-		struct policy_generation saved;
-		const struct group *group;
-
-		if (saved_policy_read(db, at, &arena, &saved) == 0)
-			policy = parse_quietly(&saved.policy.bundle);
-		if (!policy)
-			return fail_invalid(
-				"this policy would delete the members of group %s, and generation "
-				"%u, which may deny them, cannot be read: add a rule that denies "
-				"them, or give --force=lost-denial",
-				name, at);
-		group = policy_members_target(policy, name, NULL);
-		if (!group)
-			continue;
-		if (group_only_allows(policy, group))
-			return 0;
-		return fail_invalid(
-			"generation %u denies the members of group %s, and this policy would "
-			"delete them, since it does not: add that rule again, or give "
-			"--force=lost-denial",
-			at, name);
-	}
-	return 0;
-}
-
 static int remove_members(const struct dfw_context *context, struct arena *arena, const char *name)
 {
 	const struct group_add_arguments arguments = {
 		.common.change = {.name = name,
 				  .members = encode_prefixes(arena, &(struct prefix_list){})},
-		.replace = true};
+		.replace = true,
+		.exact = true};
 	struct dfw_context quiet = *context;
 	struct members_result result;
 
@@ -141,7 +88,7 @@ int returning_groups_check(const struct dfw_context *context, struct arena *aren
 			   struct policy_change *change)
 {
 	struct string_list names = {};
-	int r = groups_with_members(context->instance, arena, &names);
+	const int r = groups_with_members(context->instance, arena, &names);
 
 	if (r < 0 || !names.nr || generation_unconfirmed(&change->base))
 		return r;
@@ -153,12 +100,8 @@ int returning_groups_check(const struct dfw_context *context, struct arena *aren
 			parse_cache_get(arena, &change->parsed, &change->whole)->policy;
 		const struct group *group = policy_members_target(policy, *name, NULL);
 
-		if (!group || !group_only_allows(policy, group))
-			continue;
-		r = check_removal(context, change, *name);
-		if (r < 0)
-			return r;
-		*list_push(arena, &change->stale_members) = *name;
+		if (group && group_only_allows(policy, group))
+			*list_push(arena, &change->stale_members) = *name;
 	}
 	return 0;
 }

@@ -8,8 +8,8 @@
  * may correct a mistake, or mean another group. So the members return if that may deny something,
  * but not if it can only allow.
  *
- * Lists in change->stale_members the groups whose members must not return with this change, or
- * refuses an operator's change if they were denied something before. Returns 0 or fail(). */
+ * Lists in change->stale_members the groups whose members must not return with this change.
+ * Returns 0 or fail(). */
 int returning_groups_check(const struct dfw_context *context, struct arena *arena,
 			   struct policy_change *change);
 /* Removes those members. The new policy must never allow them, so this comes before its write.

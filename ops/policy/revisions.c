@@ -184,6 +184,7 @@ static bool is_lost(const char *instance, unsigned int generation)
 struct history_walk {
 	const char *instance;
 	unsigned int above;
+	bool without_texts;
 	struct arena arena;
 	struct policy_generation saved;
 };
@@ -194,13 +195,31 @@ static void history_walk_free(struct history_walk *walk)
 }
 #define _cleanup_walk_ _cleanup_(history_walk_free)
 
+/* Like revisions_read(), but leaves the bundles without files. */
+static int read_description(const char *instance, unsigned int generation, struct arena *arena,
+			    struct policy_generation *saved)
+{
+	_cleanup_db_ struct db *db = NULL;
+	const int r = state_db_read(instance, &db);
+
+	if (r < 0)
+		return r;
+	return saved_description_read(db, generation, arena, saved);
+}
+
+static int read_walked(struct history_walk *walk)
+{
+	if (walk->without_texts)
+		return read_description(walk->instance, walk->above, &walk->arena, &walk->saved);
+	return revisions_read(walk->instance, walk->above, &walk->arena, &walk->saved);
+}
+
 /* Reads the next readable generation into `saved`. Returns false at the end. */
 static bool walk_back(struct history_walk *walk)
 {
 	while ((walk->above = saved_below(walk->instance, walk->above))) {
 		arena_free(&walk->arena);
-		if (revisions_read(walk->instance, walk->above, &walk->arena, &walk->saved) == 0 &&
-		    !walk->saved.lost)
+		if (read_walked(walk) == 0 && !walk->saved.lost)
 			return true;
 	}
 	return false;
@@ -297,14 +316,71 @@ int revisions_rollback_target(const char *instance, const struct policy_generati
 	return fail_invalid("there is no generation before the active one");
 }
 
+/* Whether the generation began or prolonged a commit-confirm, rather than inheriting one. */
+static bool is_on_trial(const struct policy_generation *saved)
+{
+	return saved->confirm && !saved->confirm->began;
+}
+
+uint32_t revisions_last_file(const char *instance, uint32_t active, const char *part)
+{
+	_cleanup_walk_ struct history_walk walk = {
+		.instance = instance, .above = active + 1, .without_texts = true};
+	const struct policy_generation *saved = &walk.saved;
+	uint32_t lapsed_above = UINT32_MAX, restored = 0;
+
+	while (walk_back(&walk)) {
+		const enum change_kind kind = saved->author.cause.kind;
+
+		/* A rollback brings a text back even if it had lapsed. */
+		if (generation_went_back_to(saved) && walk.above != restored)
+			lapsed_above = generation_went_back_to(saved);
+		if ((is_on_trial(saved) && walk.above > lapsed_above) ||
+		    !string_list_has(&saved->policy.parts, part))
+			continue;
+		/* A delegation makes the part from the operator's file. */
+		if (change_is_of_file(kind) || kind == CHANGE_DELEGATE || kind == CHANGE_INITIAL)
+			return walk.above;
+		restored = generation_restores(saved);
+		skip_to(&walk, restored);
+	}
+	return 0;
+}
+
+uint32_t revisions_lost_below(const char *instance, uint32_t above, const char *part)
+{
+	for (uint32_t at = saved_below(instance, above); at; at = saved_below(instance, at)) {
+		_cleanup_arena_ struct arena arena = {};
+		struct policy_generation saved;
+
+		if (read_description(instance, at, &arena, &saved) < 0 ||
+		    !string_list_has(&saved.policy.parts, part) || is_merge(&saved))
+			continue;
+		return saved.lost ? at : 0;
+	}
+	return 0;
+}
+
+struct policy_author revisions_last_author(const char *instance, struct arena *arena,
+					   const char *part)
+{
+	_cleanup_walk_ struct history_walk walk = {
+		.instance = instance, .above = UINT_MAX, .without_texts = true};
+	struct policy_author author = {};
+
+	while (!author.cause.text && walk_back(&walk))
+		if (string_list_has(&walk.saved.policy.parts, part))
+			record_copy(policy_author, arena, &author, &walk.saved.author);
+	return author;
+}
+
 bool revisions_is_by_operator(const char *instance, const char *part)
 {
-	_cleanup_walk_ struct history_walk walk = {.instance = instance, .above = UINT_MAX};
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_generation last = {
+		.author = revisions_last_author(instance, &arena, part)};
 
-	while (walk_back(&walk))
-		if (string_list_has(&walk.saved.policy.parts, part))
-			return !walk.saved.author.by_editor && !is_merge(&walk.saved);
-	return false;
+	return last.author.cause.text && !last.author.by_editor && !is_merge(&last);
 }
 
 /* Whether the generation has written the operator's text while that had one of these tiers. */
@@ -364,6 +440,9 @@ int64_t saved_policies_read(const char *instance, struct arena *arena,
 		policies->went_back_to = SOME_I64(generation_went_back_to(&base));
 	if (!generation_unconfirmed(&base))
 		return 0;
+	if (base.confirm->owner)
+		policies->unconfirmed_by = arena_strdup(arena, base.confirm->owner);
+	policies->returns_to = base.confirm->previous.generation;
 	left_s = base.confirm->deadline.until - time(NULL);
 	return MAX(left_s, 0);
 }
@@ -424,6 +503,26 @@ static void describe_saved(struct arena *arena, const struct policy_generation *
 	revision->unconfirmed = saved->confirm->began;
 }
 
+/* Whether the commit-confirm of a generation has ended by its deadline or by a rollback. Later
+ * generations may have prolonged or inherited it. */
+static bool was_not_confirmed(const char *instance, const struct policy_generation *tried,
+			      uint32_t active)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_generation later = *tried;
+
+	if (!is_on_trial(tried))
+		return false;
+	for (uint32_t at = tried->policy.generation + 1; !generation_went_back_to(&later); at++) {
+		if (at > active || read_description(instance, at, &arena, &later) < 0)
+			return false;
+		if (!later.confirm)
+			return later.author.cause.kind == CHANGE_ROLLBACK &&
+			       generation_restores(&later) < tried->policy.generation;
+	}
+	return true;
+}
+
 /* Appends a generation to the list. If it cannot be read, it is listed with the error, which
  * is returned as well. */
 static int add_revision(const char *instance, struct arena *arena, uint32_t generation,
@@ -438,10 +537,12 @@ static int add_revision(const char *instance, struct arena *arena, uint32_t gene
 	struct policy_generation saved;
 	const int r = revisions_read(instance, generation, &scratch, &saved);
 
-	if (r == 0)
+	if (r == 0) {
 		describe_saved(&scratch, &saved, &revision);
-	else
+		revision.not_confirmed = was_not_confirmed(instance, &saved, active);
+	} else {
 		revision.error = failure_text(r);
+	}
 	record_copy(policy_revision, arena, list_push(arena, list), &revision);
 	return r;
 }

@@ -67,6 +67,15 @@ int revisions_last_parts(const char *instance, struct arena *arena,
  * counts as the generation that it restored, so a second rollback goes further. */
 int revisions_rollback_target(const char *instance, const struct policy_generation *base,
 			      const struct string_list *parts, unsigned int *generation);
+/* Returns the generation in which a file has last written the part, before the edits that led to
+ * generation `active`; or 0. What was rolled back does not count. */
+uint32_t revisions_last_file(const char *instance, uint32_t active, const char *part);
+/* Returns the newest generation below `above` that has written the part and has lost in a fork,
+ * unless somebody has written the part since; or 0. */
+uint32_t revisions_lost_below(const char *instance, uint32_t above, const char *part);
+/* Returns the author of the last write of a part, which is empty if it is not known. */
+struct policy_author revisions_last_author(const char *instance, struct arena *arena,
+					   const char *part);
 /* Whether the last write of a part is known to be an operator's. */
 bool revisions_is_by_operator(const char *instance, const char *part);
 /* Whether an operator has changed one of these parts after this generation. */

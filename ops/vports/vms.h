@@ -79,7 +79,7 @@ RECORD_DECLARE(vm_change, VM_CHANGE_FIELDS);
 	F(optional_i64, confirm, OPERATOR,                                                     \
 	  "seconds until they return to monitor mode unless they are confirmed; 0: never",     \
 	  .omit_empty = true)                                                                  \
-	F(force, force, OPERATOR, FORCE_HELP, .omit_empty = true)
+	F(force, force, TENANT, FORCE_HELP, .omit_empty = true)
 RECORD_DECLARE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
 
 #define VM_SET_RESULT_FIELDS(F)                                          \

@@ -269,7 +269,7 @@ RECORD_DECLARE(vport_name_arguments, VPORT_NAME_ARGUMENTS_FIELDS);
 	F(optional_string, if_match, TENANT,                                                   \
 	  "change nothing unless this is the ETag of the vport")                               \
 	F(boolean, tenant_etag, OPERATOR, "that ETag covers only the fields that tenants see") \
-	F(force, force, OPERATOR, FORCE_HELP)
+	F(force, force, TENANT, FORCE_HELP)
 RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 
 /* Maps the key of a tag to its new value, or to NULL if it is to be removed. */

@@ -331,41 +331,8 @@ int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vpo
 	return nr;
 }
 
-/* Whether one end of a rule is stricter with `owned` than with `unowned`. */
-static bool is_stricter(const struct rule *rule, const struct operand_list *end,
-			const struct subject *owned, const struct subject *unowned)
-{
-	const bool denies = rule_denies(rule);
-
-	return evaluate_operands(owned, end, denies) == denies &&
-	       evaluate_operands(unowned, end, denies) != denies;
-}
-
-const struct rule *evaluate_restriction(struct evaluator *evaluator,
-					const struct connection_end *remote)
-{
-	_cleanup_(subjects_free) struct subjects subjects = {};
-	const struct subject *owned = &subjects.local, *unowned = &subjects.remote;
-	const struct policy *policy = evaluator->policy;
-	const size_t nr_first = policy->first->rules.nr;
-
-	subjects_init(&subjects, evaluator, remote,
-		      &(struct connection_end){.address = remote->address});
-	for (size_t i = 0; i < nr_first + policy->nr_rules; i++) {
-		const struct rule *rule =
-			i < nr_first ? policy->first->rules.items[i] : policy->rules[i - nr_first];
-
-		if (rule->disabled)
-			continue;
-		if (rule->direction != RULE_OUT && is_stricter(rule, &rule->from, owned, unowned))
-			return rule;
-		if (rule->direction != RULE_IN && is_stricter(rule, &rule->to, owned, unowned))
-			return rule;
-	}
-	return NULL;
-}
-
-/* Like is_stricter(), for any vport. A `pass` may lead to a denial, or exempt from one. */
+/* Whether one end of a rule may be stricter with an address if a vport has it. A `pass` may lead to
+ * a denial, or exempt from one. */
 static bool may_be_stricter(const struct rule *rule, const struct operand_list *end)
 {
 	list_for_each (operand, end) {

@@ -52,11 +52,6 @@ bool evaluate_destination(struct evaluator *evaluator, const struct rule *rule,
 int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vport *vport,
 			    const struct rule **rules);
 
-/* Returns a rule that holds traffic of this remote end back only because of its vport: a denial
- * that selects the vport, or an allowance that excludes it. NULL: there is none. */
-const struct rule *evaluate_restriction(struct evaluator *evaluator,
-					const struct connection_end *remote);
-
 /* An address or a vport that is compared with operands of the evaluator's policy. */
 struct subject;
 struct arena;
@@ -77,7 +72,8 @@ bool evaluate_operands(const struct subject *subject, const struct operand_list 
 bool evaluate_is_member(struct evaluator *evaluator, const struct dfw_addr *address,
 			const struct operand_list *list);
 
-/* Whether evaluate_restriction() may find a rule for any vport, other than a built-in one. */
+/* Whether a rule other than a built-in one may hold a peer back only because of its vport: a denial
+ * that selects vports, or an allowance that excludes some. */
 bool evaluate_may_restrict(const struct policy *policy);
 
 /* Whether the rule matches incoming packets for this TCP port at some vport. */

@@ -16,6 +16,7 @@
 
 #define PRINTED_FILE "/etc/dfw/printed"
 #define POLICY_FILE  "/etc/dfw/p.dfw"
+#define ANYWAY	     "--force=lost-denial,void-denial"
 
 static char *printed; /* by the last command, with stderr */
 
@@ -186,9 +187,10 @@ static inline bool writes(const char *file, const char *text)
 	return file_replace(file, text, strlen(text)) == 0;
 }
 
+/* Makes this the policy, whatever the tests before have left. */
 static inline bool enforces(const char *policy)
 {
-	return writes(POLICY_FILE, policy) && does("policy apply " POLICY_FILE);
+	return writes(POLICY_FILE, policy) && does("policy apply " ANYWAY " " POLICY_FILE);
 }
 
 /* Adds the vport of host_side(vm), with the address fd77::VM, too. */

@@ -56,7 +56,8 @@
  * grammar hostile values for its arguments. */
 static const char *const editors_operations =
 	"audit drops flow-history flow-kill flow-list group-add group-del group-list group-show "
-	"open-vports policy-apply policy-check policy-diff policy-draft policy-edit policy-history "
+	"open-vports policy-apply policy-check policy-diff policy-draft policy-drift "
+	"policy-edit policy-history "
 	"policy-show policy-text quarantine quota rule-add rule-del rules service-list stats trace "
 	"vport-list vport-set vport-show watch policy-rollback capture report report-path vm-set "
 	"vm-list vm-show";

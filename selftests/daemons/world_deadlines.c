@@ -196,7 +196,9 @@ static void test_members(void)
 		for (int i = 0, at = 0; i < 6000; i++)
 			at += sprintf(list + at, "10.77.%d.%d\n", i / 100, i % 100 * 2 + 10);
 		CHECK(enforces(GROUPS CLOSED "a: allow in from helpers service tcp 22\n"));
-		CHECK(writes("/etc/dfw/list", list));
+		CHECK(writes("/etc/dfw/list", "10.77.0.32\n"));
+		CHECK(does("group add helpers --file /etc/dfw/list") &&
+		      writes("/etc/dfw/list", list));
 		CHECK(does("group add helpers --file /etc/dfw/list --for 20s"));
 		dfwd_end(SIGKILL);
 		CHECK(reaches(50, 1, 22));

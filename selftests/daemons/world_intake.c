@@ -129,7 +129,7 @@ static void test_loading(int slow)
 		CHECK(does_at_first(between) && is_blocked_on_both(first + 3));
 		CHECK(is_loading() && reaches_on(slow, first + 2, ANYONE));
 		CHECK(!reaches_on(slow, first + 1, ANYONE) && ends_load());
-		CHECK(restarts_alone(slow) && is_free_on_both(first + 1));
+		CHECK(restarts_alone(slow) && is_blocked_on_both(first + 1));
 		CHECK(is_blocked_on_both(first + 2) && is_blocked_on_both(first + 3));
 		CHECK(rejoins(slow) && shows("block list", "why"));
 	}
@@ -143,15 +143,18 @@ static void test_conflicts(void)
 		CHECK(does("group add a 10.77.0.60") && does("group del a 10.77.0.60"));
 		CHECK(ends_load() && reaches_on(0, 60, IN_A) && reaches_on(1, 60, IN_A));
 	}
-	TEST("a block of an address that a loading list removes keeps its place behind the list")
+	TEST("a file with an address that a loading list removes keeps its place behind the list")
 	{
 		pid_t block;
 
 		begin_load(1, "block --replace", 2, "");
-		block = spawn_words("dfwctl", "block 10.77.0.53", PRINTED_FILE);
+		CHECK(does_at_first("block 10.77.0.55") && is_blocked_on_both(55) && is_loading());
+		CHECK(writes("/etc/dfw/short", "10.77.0.52\n"));
+		block = spawn_words("dfwctl", "block --file /etc/dfw/short", PRINTED_FILE);
 		poll(NULL, 0, 1500);
 		CHECK(waitpid(block, &(int){0}, WNOHANG) == 0 && ends_load());
-		CHECK(await_printed(block) == 0 && is_blocked_on_both(53) && is_free_on_both(52));
+		CHECK(await_printed(block) == 0 && is_blocked_on_both(52) &&
+		      is_blocked_on_both(55));
 	}
 	TEST("a new policy and a new vport in between get the classes of the list")
 	{

@@ -307,16 +307,16 @@ static void test_list(void)
 {
 	uint32_t id = 0;
 
-	TEST("--replace changes the differences, and makes a member with a time permanent")
+	TEST("--replace changes the differences, and outlasts a single entry with a time")
 	{
 		CHECK(enforces("r: allow in service tcp 80\n"));
 		CHECK(blocks_ballast(1000, "10.77.0.20\n", "{'members':1001}") && dfwd_restarts());
 		CHECK(does("block 10.77.0.21 --for 2s"));
 		id = list_id();
 		CHECK(blocks_ballast(990, "10.77.0.21\n10.77.0.22\n",
-				     "{'added':1,'removed':11,'members':992}"));
+				     "{'added':2,'removed':11,'members':993}"));
 		CHECK(blocks_ballast(990, "10.77.0.21\n10.77.0.22\n",
-				     "{'added':0,'removed':0,'members':992}"));
+				     "{'added':0,'removed':0,'members':993}"));
 		poll(NULL, 0, 4000);
 		CHECK(reaches(20, 1, 80) && !reaches(21, 1, 80) && !reaches(22, 1, 80));
 		CHECK(shows("audit", "in all)"));

@@ -203,7 +203,7 @@ static bool answers(const char *name, const char *arguments, const char *wanted)
 static bool resets(const char *policy)
 {
 	return writes(POLICY_FILE, policy) &&
-	       does("policy apply --reclaim a --reclaim b " POLICY_FILE);
+	       does("policy apply --reclaim a --reclaim b " ANYWAY " " POLICY_FILE);
 }
 
 static bool edit_gives(int base, int port, const char *wanted)

@@ -115,7 +115,7 @@ static void test_rules(void)
 			    "-app=shop -role=nas +role=lab"));
 		CHECK(!goes_on(&nfs) && !reaches(NAS, 1, 81) && !reaches(NAS, 1, 83));
 		CHECK(shows("audit", "machine-apply done nas1.tags.app shop -> (none)"));
-		CHECK(does("machine set nas1 --tag role=nas,app=shop"));
+		CHECK(does("machine set nas1 --tag role=nas,app=shop --force=lost-denial"));
 		CHECK(shows("machine set nas1 --tag app=shop,role=nas", "unchanged"));
 	}
 	TEST("it outlasts a restart")

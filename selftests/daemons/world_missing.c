@@ -435,9 +435,9 @@ static bool allow_random_flow(void)
 	wanted = probe_all();
 	was_denied = !wanted.of[from][to][port];
 	wanted.of[from][to][port] = true;
-	CHECK(does(
-		text("policy suggest --by tag:app --apply --from vm%d --to vm%d --service tcp/%d",
-		     from, to, FIRST_PORT + port)));
+	CHECK(does(text("policy suggest --by tag:app --apply --force=lost-denial "
+			"--from vm%d --to vm%d --service tcp/%d",
+			from, to, FIRST_PORT + port)));
 	after = probe_all();
 	if (!CHECK(memcmp(&wanted, &after, sizeof(after)) == 0))
 		printf("# vm%d to vm%d, port %d, under:\n%s", from, to, FIRST_PORT + port, policy);

@@ -97,7 +97,8 @@ static void test_tools(void)
 		CHECK(shows("status", "gate*host names"));
 		CHECK(does("vport set gate --network acme --network 20=acme/back"));
 		CHECK(shows("-j status", "{'rule_gaps':[]}"));
-		CHECK(does("vport del gate") && does("policy apply --wait 30 " POLICY_FILE));
+		CHECK(does("vport del gate") &&
+		      does("policy apply --wait 30 " ANYWAY " " POLICY_FILE));
 	}
 	TEST("lint takes the same address in two networks for two")
 	{

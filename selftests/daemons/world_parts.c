@@ -79,10 +79,18 @@ static const char *site(unsigned int ports)
 		    tier_text(ACME, 1), tier_text(BOLT, 1));
 }
 
+static json_t *with_force(json_t *arguments)
+{
+	json_object_set_new(arguments, "force", json_pack("[s]", "lost-denial"));
+	return arguments;
+}
+
+/* Returns a file that is meant to replace the part, whatever was edited there. */
 static json_t *texts_of(enum part part, unsigned int ports)
 {
-	return json_bundle("p.dfw",
-			   json_string(part == INFRA ? site(ports) : tier_text(part, ports)));
+	const char *file = part == INFRA ? site(ports) : tier_text(part, ports);
+
+	return with_force(json_bundle("p.dfw", json_string(file)));
 }
 
 /* Calls an operation as the owner of a part. Returns the result, or NULL. `printed` gets the
@@ -109,7 +117,9 @@ static json_t *adds(enum part user, enum part part, const char *rule)
 
 static bool owner_applies(enum part part, const char *view)
 {
-	return or_show(calls(part, "policy-apply", json_bundle("p.dfw", json_string(view))), view);
+	json_t *file = with_force(json_bundle("p.dfw", json_string(view)));
+
+	return or_show(calls(part, "policy-apply", file), view);
 }
 
 static bool part_opens(int number, enum part part, unsigned int ports)
@@ -139,7 +149,7 @@ static bool all_open(unsigned int infra, unsigned int acme, unsigned int bolt)
 static bool resets(const char *policy)
 {
 	return writes(POLICY_FILE, policy) &&
-	       does("policy apply --wait 30 --reclaim acme --reclaim bolt " POLICY_FILE);
+	       does("policy apply --wait 30 --reclaim acme --reclaim bolt " ANYWAY " " POLICY_FILE);
 }
 
 /* ---- Written cases --------------------------------------------------------------------------- */
@@ -546,33 +556,16 @@ static void test_kept_members(void)
 		CHECK(owner_applies(ACME, text("group acme-banned { }\n%s", tier_text(ACME, 1))));
 		CHECK(owner_applies(ACME, view) && all_open(1, 1, 1) && resets(site(1)));
 	}
-	TEST("an operator's file that has a ban list without its rule does not empty it unasked")
+	TEST("an operator's file does not drop a ban list unasked; a later unused one is empty")
 	{
 		const char *unused = text("group banned { }\n%s", site(1));
 		const char *bans = text("tier t { b: drop in from banned }\n%s", unused);
 
-		CHECK(resets(bans) && does("group add banned 10.77.0.20") && enforces(site(1)));
-		CHECK(is_void("policy apply", unused, "group banned*--force=lost-denial"));
-		CHECK(does("policy rollback") && all_open(0, 0, 0) && enforces(site(1)));
-		CHECK(writes(POLICY_FILE, unused) &&
-		      does("policy apply --force=lost-denial " POLICY_FILE));
+		CHECK(resets(bans) && does("group add banned 10.77.0.20"));
+		CHECK(is_void("policy apply", site(1), "banned*--force=lost-denial"));
+		CHECK(enforces(site(1)) && does("policy rollback") && all_open(0, 0, 0));
+		CHECK(enforces(site(1)) && enforces(unused));
 		CHECK(enforces(bans) && all_open(1, 1, 1) && enforces(site(1)));
-	}
-	TEST("nor does it if the generation with that rule cannot be read")
-	{
-		const char *unused = text("group listed { }\n%s", site(1));
-		const char *previous = "generation = (SELECT max(generation) - 1 FROM revisions)";
-
-		CHECK(resets(text("tier t { b: drop in from listed }\n%s", unused)));
-		CHECK(does("group add listed 10.77.0.20") && enforces(site(1)));
-		CHECK(host_sql(STATE_DB,
-			       "UPDATE revisions SET description = '{' || description WHERE %s",
-			       previous));
-		CHECK(is_void("policy apply", unused, "cannot be read*--force=lost-denial"));
-		CHECK(host_sql(STATE_DB,
-			       "UPDATE revisions SET description = substr(description, 2) WHERE %s",
-			       previous));
-		CHECK(does("policy rollback") && all_open(0, 0, 0) && enforces(site(1)));
 	}
 }
 
@@ -771,7 +764,7 @@ static void promote_late(enum part other)
 	gather();
 	CHECK(or_show(calls(INFRA, "policy-stage", texts_of(INFRA, ports)), "stage"));
 	change_and_settle(other);
-	result = calls(INFRA, "stage-promote", NULL);
+	result = calls(INFRA, "stage-promote", with_force(json_object()));
 	if (other != INFRA)
 		note_write(INFRA, ports, result);
 	else if (result)

@@ -59,7 +59,7 @@ static const char *site(const char *acme_rules, const char *more)
 static bool resets(const char *policy)
 {
 	return writes(POLICY_FILE, policy) &&
-	       does("policy apply --reclaim acme --reclaim bolt " POLICY_FILE);
+	       does("policy apply --reclaim acme --reclaim bolt " ANYWAY " " POLICY_FILE);
 }
 
 /* Repeats a text, with the numbers from 1 to `nr` in place of each '@'. */

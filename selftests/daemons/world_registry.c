@@ -108,7 +108,9 @@ static char *with_tags(unsigned int nr, unsigned int step)
 
 	for (unsigned int i = 0; i < nr; i++)
 		snprintf(tags + strlen(tags), sizeof(tags) - strlen(tags), "k%x=v,", i * step);
-	return host_text("vport set vm2 --tag %s%0253d/%063d=long,empty=,app=guest", tags, 0, 0);
+	return host_text(
+		"vport set vm2 --force=lost-denial --tag %s%0253d/%063d=long,empty=,app=guest",
+		tags, 0, 0);
 }
 
 #define GUEST "vport add vm3 --dev tap3 --mac 02:00:00:00:77:03 --tag app=guest "
@@ -315,7 +317,7 @@ static void test_ambiguous(void)
 			on(to);
 			CHECK(shows("-j vport show vm2", "{'tags':{'k63':'v','empty':''}}"));
 		}
-		CHECK(does("vport set vm2 --tag app=web") && soon(is_web));
+		CHECK(does("vport set vm2 --tag app=web --force=lost-denial") && soon(is_web));
 	}
 }
 

@@ -350,7 +350,7 @@ static bool is_open_to(int role, const struct operation *row)
 			"trace vport-list vport-show vport-set quarantine group-list group-show "
 			"group-add group-del policy-text policy-show policy-check policy-apply "
 			"policy-edit rule-add rule-del policy-history policy-diff open-vports "
-			"vm-set vm-list vm-show",
+			"vm-set vm-list vm-show policy-drift",
 			row->name);
 	if (!row->help && (row->writes || !right_find(row->name)))
 		return false;
@@ -913,8 +913,10 @@ static void test_editor_writes(void)
 		CHECK(calls(tokens[OPERATOR], "rule-add",
 			    "{'rule':'t: drop','tier':'acme','confirm_s':600}") == DFW_DONE);
 		CHECK(edits_view("policy-apply", "tcp 22", "tcp 23") == DFW_WRONG_INPUT);
-		CHECK(does("policy confirm") &&
-		      edits_view("policy-apply", "tcp 22", "tcp 23") == 0);
+		_cleanup_free_ char *confirm = host_text("policy confirm --base %d",
+							 (int)number_of("-j status", "generation"));
+
+		CHECK(does(confirm) && edits_view("policy-apply", "tcp 22", "tcp 23") == 0);
 		CHECK(does("rule del acme/t"));
 	}
 	TEST("an editor sets only tags that give no rights outside the scope")
@@ -1133,8 +1135,8 @@ static void test_cluster(void)
 		CHECK(calls(tokens[OPERATOR], "vport-list", "{}") == DFW_DONE);
 		calls(tokens[OPERATOR], "vport-del", "{'name':'vm3'}");
 		CHECK(or_show(is_forbidden() && strstr(printed, "read-only"), "vport-del"));
-		CHECK(calls(tokens[OPERATOR], "rule-add", "{'rule':'c: allow','dry_run':true}") ==
-		      DFW_DONE);
+		CHECK(calls(tokens[OPERATOR], "rule-add",
+			    "{'rule':'c: allow service ssh','dry_run':true}") == DFW_DONE);
 		calls(tokens[OPERATOR], "token-revoke", "{'name':'olga','dry_run':true}");
 		CHECK(or_show(is_forbidden() && strstr(printed, "read-only"), "token-revoke"));
 		CHECK(fails("token add mallory --role operator", 2, "operator"));

@@ -676,7 +676,7 @@ int main(int argc, char **argv)
 		      does("policy apply " POLICY_FILE));
 		CHECK(suggests_safely("web") && does("policy apply " POLICY_FILE));
 		CHECK(reaches(1, 2, 5432) && reaches(2, 3, 22) && !reaches(2, 3, UNUSED_PORT));
-		CHECK(does("vport set vm2 --tag app=misspelt") &&
+		CHECK(does("vport set vm2 --tag app=misspelt --force=lost-denial") &&
 		      !reaches(OUTSIDER, 2, UNUSED_PORT));
 		CHECK(does("vport set vm2 --tag app=db,env=prod"));
 	}

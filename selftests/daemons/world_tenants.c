@@ -505,6 +505,7 @@ static void change_policy(int t)
 	call(t, true, "rule-add",
 	     TEXT("{'rule':'old: drop service tcp 9','tier':'%s','comment':'%s'}", tier, tier));
 	call(t, true, "rule-del", "{'rule':'old','wait_ms':60000}");
+	call(t, true, "policy-drift", "{}");
 	call(t, true, "policy-history", "{}");
 	CHECK(json_array_size(result) == 3); /* with the delegation */
 	call(t, true, "policy-rollback", "{'dry_run':true}");

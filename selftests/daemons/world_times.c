@@ -18,7 +18,8 @@ static bool writes_policy(const char *text)
 
 static bool applies_with(const char *text, const char *wanted)
 {
-	return writes_policy(text) && shows("policy apply --wait 30 " POLICY_FILE, wanted);
+	return writes_policy(text) &&
+	       shows("policy apply --wait 30 " ANYWAY " " POLICY_FILE, wanted);
 }
 
 /* On how many hosts the vendor's port is open. Host N has the vport vmN+1. */

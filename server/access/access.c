@@ -322,6 +322,19 @@ static bool is_dry_run(const struct operation *row, const json_t *given)
 	       json_is_true(json_object_get(given, "dry_run"));
 }
 
+/* An editor may waive only the checks that guard against its own slips. */
+static int check_editors_force(const json_t *given)
+{
+	const json_t *json = json_object_get(given, "force");
+	struct force force = {};
+
+	if (json && record_decode(force, json, NULL, &force) < 0)
+		return as_invalid(-EINVAL);
+	if (force.checks & ~(uint32_t)(CHECK_LOST_DENIAL | CHECK_VOID_DENIAL))
+		return forbid("an editor can force only lost-denial and void-denial");
+	return 0;
+}
+
 /* Returns 0 if the call may run, or fail(). */
 static int admit_call(const struct dfw_context *context, struct user_call *call, const char *name,
 		      const json_t *given, json_t *arguments)
@@ -346,6 +359,8 @@ static int admit_call(const struct dfw_context *context, struct user_call *call,
 	 * token. */
 	if (r == 0 && call->row == OPERATION(watch) && !context->each)
 		return fail_invalid("watch needs a stream: GET /api/v1/events");
+	if (r == 0 && call->editor)
+		r = check_editors_force(given);
 	if (r < 0 || !call->editor)
 		return r;
 	if (call->is_repeated)

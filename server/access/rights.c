@@ -72,6 +72,7 @@ static const struct right rights[] = {
 	{.operation = "rule-del", .editor = true, .changes_tiers = true},
 	{.operation = "policy-history", .editor = true},
 	{.operation = "policy-diff", .editor = true},
+	{.operation = "policy-drift", .editor = true},
 	{.operation = "policy-test"},
 	{.operation = "policy-lint"},
 	{.operation = "policy-suggest"},

@@ -143,7 +143,7 @@ static const struct option_spec add_options[] = {
 	TEXT_OPTION("--tag", "K=V", "a tag; separate several tags with commas", .repeats = true),
 	TEXT_OPTION("--network", "NAME", "its network, if it is not in the default address space"),
 	DRY_RUN_OPTION,
-	LOCKOUT_OPTION,
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),
 };
 
 const struct command machine_add_command = {
@@ -172,7 +172,7 @@ static const struct option_spec set_options[] = {
 		    .repeats = true),
 	TEXT_OPTION("--network", "NAME", "its network; '' for the default one"),
 	DRY_RUN_OPTION,
-	LOCKOUT_OPTION,
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),
 };
 
 const struct command machine_set_command = {
@@ -183,7 +183,8 @@ const struct command machine_set_command = {
 	.run = run_machine_edit,
 };
 
-static const struct option_spec del_options[] = {DRY_RUN_OPTION, LOCKOUT_OPTION};
+static const struct option_spec del_options[] = {DRY_RUN_OPTION,
+						 FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL)};
 
 const struct command machine_del_command = {
 	.name = "machine del",

@@ -399,7 +399,7 @@ static const struct option_spec import_options[] = {
 		    .repeats = true),
 	TEXT_OPTION("--network", "COLUMN", "the column with its network"),
 	{.name = "--dry-run", .help = "only show what would change"},
-	LOCKOUT_OPTION,
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),
 };
 
 const struct command vm_import_command = {

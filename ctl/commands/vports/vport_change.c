@@ -732,7 +732,7 @@ static const struct option_spec vport_set_options[] = {
 	 .help = "only check the change; with --mode, list what enforcing would block"},
 	CONFIRM_OPTION,
 	NIC_OPTION,
-	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_RUNNING_VM, CHECK_LOCKOUT)};
+	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_RUNNING_VM, CHECK_LOCKOUT | CHECK_LOST_DENIAL)};
 
 const struct command vport_add_command = {
 	.name = "vport add",

@@ -5,6 +5,7 @@
 /* Earlier releases read these words, too. */
 static const char *const words_of_kind[CHANGE_OTHER] = {
 	[CHANGE_APPLY] = "apply",
+	[CHANGE_ADOPT] = "adopt edits",
 	[CHANGE_EDIT] = "edit",
 	[CHANGE_RULE_ADD] = "rule add",
 	[CHANGE_RULE_DEL] = "rule del",
@@ -14,6 +15,7 @@ static const char *const words_of_kind[CHANGE_OTHER] = {
 	[CHANGE_EDITOR_ROLLBACK] = "return to",
 	[CHANGE_DELEGATE] = "delegate",
 	[CHANGE_INITIAL] = "initial",
+	[CHANGE_FOUND] = "cluster init",
 	[CHANGE_FOLLOW] = "follow",
 	[CHANGE_MERGE] = "merge of a fork",
 	[CHANGE_PARTIAL_MERGE] = "partial merge of a fork",

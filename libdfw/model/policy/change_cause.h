@@ -9,6 +9,7 @@
 
 enum change_kind {
 	CHANGE_APPLY,
+	CHANGE_ADOPT, /* a file changes nothing, but has all edits that were made since the last */
 	CHANGE_EDIT,
 	CHANGE_RULE_ADD,
 	CHANGE_RULE_DEL,
@@ -20,6 +21,7 @@ enum change_kind {
 	CHANGE_EDITOR_ROLLBACK,
 	CHANGE_DELEGATE, /* it only makes the parts of newly delegated tiers */
 	CHANGE_INITIAL,	 /* it saves the state before the first policy */
+	CHANGE_FOUND,	 /* it takes a host's policy into the cluster that the host has founded */
 	CHANGE_FOLLOW,	 /* of a follower's part, which is in no generation */
 	CHANGE_MERGE,	 /* it takes parts from the losing side of a fork */
 	CHANGE_PARTIAL_MERGE,
@@ -33,6 +35,12 @@ struct change_cause {
 	const char *text;    /* NULL: no cause was given */
 };
 TYPE_DECLARE(change_cause, struct change_cause);
+
+/* Whether the texts of such a change come from the author's files. */
+static inline bool change_is_of_file(enum change_kind kind)
+{
+	return kind == CHANGE_APPLY || kind == CHANGE_ADOPT || kind == CHANGE_PROMOTE;
+}
 
 /* Makes a cause. `detail`, such as the name of a rule, is for people, and may be NULL. */
 struct change_cause change_cause_of(struct arena *arena, enum change_kind kind, const char *detail);

@@ -165,6 +165,20 @@ uint32_t generation_went_back_to(const struct policy_generation *generation)
 	return 0;
 }
 
+static size_t user_bytes(const char *who)
+{
+	const char *at = strrchr(who, '@');
+
+	return at ? (size_t)(at - who) : strlen(who);
+}
+
+bool is_same_user(const char *one, const char *other)
+{
+	if (!one || !other)
+		return true;
+	return user_bytes(one) == user_bytes(other) && memcmp(one, other, user_bytes(one)) == 0;
+}
+
 uint32_t generation_restores(const struct policy_generation *generation)
 {
 	const struct change_cause *cause = &generation->author.cause;
@@ -224,7 +238,8 @@ static void merge_confirm(struct arena *arena, const struct policy_generation *l
 			  struct policy_generation *next)
 {
 	struct policy_confirm confirm = {.seconds = update->confirm.value,
-					 .previous = *generation_in_force(latest)};
+					 .previous = *generation_in_force(latest),
+					 .owner = update->author.who};
 	struct policy_bundle *previous = &confirm.previous.bundle;
 
 	if (generation_unconfirmed(latest))
@@ -236,6 +251,7 @@ static void merge_confirm(struct arena *arena, const struct policy_generation *l
 		if (!bundle_changed_parts(arena, previous, &next->policy.bundle).nr)
 			return;
 		confirm.seconds = latest->confirm->seconds;
+		confirm.owner = latest->confirm->owner;
 		confirm.began = generation_unconfirmed(latest);
 		confirm.began_at = string_or(latest->confirm->began_at, latest->policy.applied_at);
 	}
@@ -258,17 +274,40 @@ static int check_confirm(const struct policy_generation *latest, const struct po
 	return 0;
 }
 
+/* While a commit-confirm runs, only its owner builds on it. Another user's change would confirm it,
+ * or would be rolled back with it. */
+static int check_owner(struct arena *arena, const struct policy_generation *latest,
+		       const struct policy_update *update, const struct string_list *parts)
+{
+	const enum change_kind kind = update->author.cause.kind;
+	const uint32_t running = generation_unconfirmed(latest);
+	const struct string_list tried = generation_tried_parts(arena, latest);
+
+	if (!running || kind == CHANGE_CONFIRM || kind == CHANGE_ROLLBACK ||
+	    is_same_user(latest->confirm->owner, update->author.who))
+		return 0;
+	if (!update->confirm.set && !parts_overlap(&tried, parts))
+		return 0;
+	return with_code(CODED(UNCONFIRMED, .generation = running),
+			 fail(-EINVAL,
+			      "generation %u of %s is awaiting confirmation, and must first be "
+			      "confirmed or rolled back; nothing was changed",
+			      running, latest->confirm->owner));
+}
+
 int generation_merge(struct arena *arena, const struct policy_generation *latest,
 		     const struct policy_update *update, struct policy_generation *next)
 {
 	const struct policy_bundle present = generation_in_force(latest)->bundle;
 	struct string_list parts = update->parts;
-	const int r = check_confirm(latest, update);
+	int r = check_confirm(latest, update);
 
-	if (r < 0)
-		return r;
 	if (!parts.nr)
 		*list_push(arena, &parts) = OPERATOR_PART;
+	if (r == 0)
+		r = check_owner(arena, latest, update, &parts);
+	if (r < 0)
+		return r;
 	*next = (struct policy_generation){.author = update->author};
 	if (!next->author.cause.text)
 		next->author.cause = change_cause_of(arena, CHANGE_APPLY, NULL);
@@ -278,6 +317,8 @@ int generation_merge(struct arena *arena, const struct policy_generation *latest
 	if (next->policy.parts.nr)
 		return 1;
 	next->policy.parts = parts;
+	if (update->author.cause.kind == CHANGE_ADOPT)
+		return 1;
 	/* Applying an unconfirmed text again confirms it. */
 	if (latest->confirm && !update->author.by_editor)
 		return 1;

@@ -41,6 +41,7 @@ RECORD_DECLARE(confirm_deadline, CONFIRM_DEADLINE_FIELDS);
 	F(dated_policy, previous, VIEWER, "the policy that returns without it", .required = true) \
 	F(u32, began, VIEWER, "the generation that it is inherited from", .omit_empty = true)     \
 	F(optional_string, began_at, VIEWER, "the applied_at of that one", .omit_empty = true)    \
+	F(optional_string, owner, VIEWER, "the user that has begun it", .omit_empty = true)       \
 	F(confirm_deadline, deadline, VIEWER, "", .embedded = true)
 RECORD_DECLARE(policy_confirm, POLICY_CONFIRM_FIELDS);
 
@@ -88,6 +89,8 @@ RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 	F(u64, editor_classes, VIEWER, "their number")                                             \
 	F(boolean, skips_newer, VIEWER, "the newest generation may be left out, if it is lost",    \
 	  .omit_empty = true)                                                                      \
+	F(boolean, allow_lost_denial, VIEWER, "skip that check", .omit_empty = true)               \
+	F(boolean, allow_void_denial, VIEWER, "skip that check", .omit_empty = true)               \
 	F(boolean, allow_lockout, VIEWER, "skip the lockout check")
 RECORD_DECLARE(policy_update, POLICY_UPDATE_FIELDS);
 
@@ -130,6 +133,8 @@ const struct dated_policy *generation_in_force(const struct policy_generation *g
 uint32_t generation_unconfirmed(const struct policy_generation *generation);
 /* Returns the generation that was restored when the commit-confirm timed out, or 0. */
 uint32_t generation_went_back_to(const struct policy_generation *generation);
+/* Whether both authors, as the audit log names them, are one user on any hosts. NULL is anybody. */
+bool is_same_user(const char *one, const char *other);
 /* Returns the generation whose texts a rollback has restored, or 0. */
 uint32_t generation_restores(const struct policy_generation *generation);
 /* Returns the parts that the commit-confirm takes back, or has taken back. */

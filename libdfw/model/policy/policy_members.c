@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/base/addr.h"
+#include "common/base/util.h"
 #include "libdfw/model/vports/networks.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
@@ -29,6 +30,47 @@ bool policy_members_are_blocks(const char *name)
 	const size_t length = strlen(POLICY_BLOCKED);
 
 	return strncmp(name, POLICY_BLOCKED, length) == 0 && suffix_valid(name + length);
+}
+
+bool policy_members_are_loaded(const char *name)
+{
+	const char *mark = strchr(name, MEMBERS_FEED);
+
+	if (strchr(name, MEMBERS_ZONE) &&
+	    !network_is_in(strchr(name, MEMBERS_ZONE) + 1, NETWORK_LOCAL))
+		mark = strrchr(name, '/');
+	return mark && streq(mark + 1, MEMBERS_LOADED);
+}
+
+const char *policy_members_feed(const char *name)
+{
+	const char *mark = strchr(name, MEMBERS_FEED);
+
+	if (!mark || policy_members_are_loaded(name))
+		return NULL;
+	return mark + 1;
+}
+
+const char *policy_members_loaded(struct arena *arena, const char *name)
+{
+	const char *zone = strchr(name, MEMBERS_ZONE);
+	const char *loaded;
+
+	if (strchr(name, MEMBERS_FEED) || policy_members_are_loaded(name))
+		return NULL;
+	if (!zone)
+		return arena_printf(arena, "%s%c" MEMBERS_LOADED, name, MEMBERS_FEED);
+	loaded = arena_printf(arena, "%s/" MEMBERS_LOADED, name);
+	if (!policy_members_are_loaded(loaded) || !suffix_valid(loaded + (zone - name)))
+		return NULL;
+	return loaded;
+}
+
+const char *policy_members_single(struct arena *arena, const char *name)
+{
+	if (!policy_members_are_loaded(name))
+		return name;
+	return arena_copy(arena, name, strlen(name) - strlen("@" MEMBERS_LOADED));
 }
 
 const struct group *policy_members_target(const struct policy *policy, const char *name,

@@ -20,6 +20,22 @@ uint64_t policy_members_space(const char *name);
 /* Whether the name is valid and means POLICY_BLOCKED, in one address space or in all. */
 bool policy_members_are_blocks(const char *name);
 
+/*
+ * What files have loaded into a group is a list of its own, so that the next file replaces nothing
+ * else. It is named like a feed, or within one address space like a network of that space.
+ */
+#define MEMBERS_LOADED "dfw-file"
+
+/* Returns the loaded list of "GROUP" or "GROUP%NETWORK". NULL: the name is that of a feed or of a
+ * loaded list, or its network is local to a host, and so is an address space by its whole name. */
+const char *policy_members_loaded(struct arena *arena, const char *name);
+/* Whether the name is that of a loaded list. */
+bool policy_members_are_loaded(const char *name);
+/* Returns the name of the group's single entries for a loaded list, and any other name itself. */
+const char *policy_members_single(struct arena *arena, const char *name);
+/* Returns the feed's name within "GROUP@FEED", or NULL. */
+const char *policy_members_feed(const char *name);
+
 /* Lists the group members that the policy's text does not name: those added at run time, and the
  * addresses in `management` (an array of strings) for the built-in group POLICY_MANAGEMENT. The
  * management addresses apply only in the default address space, since a tenant may use the same

@@ -1,0 +1,116 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Pairs the rules of two policies by a hash of their contents. */
+#include "loader/denials/rule_pairs.h"
+#include "common/base/hash.h"
+
+static uint64_t with_number(uint64_t hash, uint64_t number)
+{
+	return hash_bytes(hash, &number, sizeof(number));
+}
+
+static uint64_t with_text(uint64_t hash, const char *text)
+{
+	return hash_bytes(hash, text, strlen(text) + 1);
+}
+
+static uint64_t with_tag(uint64_t hash, const struct tag_expr *tag)
+{
+	hash = with_number(hash, tag->kind);
+	hash = with_number(hash, tag->nocase);
+	if (tag->text)
+		return with_text(hash, tag->text);
+	list_for_each (child, &tag->children)
+		hash = with_tag(hash, *child);
+	return with_number(hash, tag->children.nr);
+}
+
+static uint64_t with_ranges(uint64_t hash, const struct range_list *ranges)
+{
+	list_for_each (range, ranges)
+		hash = hash_bytes(hash, range, sizeof(*range));
+	return with_number(hash, ranges->nr);
+}
+
+uint64_t rule_pairs_hash_operand(const struct operand *operand)
+{
+	uint64_t hash = with_number(operand->kind, operand->negated);
+	struct model_prefix prefix;
+
+	hash = with_number(hash, operand->nocase);
+	if (operand->kind == OPERAND_TAG)
+		return with_tag(hash, operand->tag);
+	if (operand->kind == OPERAND_GROUP)
+		return with_text(hash, operand->name);
+	if (operand_is_selector(operand))
+		return with_text(hash, operand->pattern);
+	for (size_t n = 0; operand_prefix(operand, n, &prefix); n++)
+		hash = with_number(hash_bytes(hash, &prefix.address, sizeof(prefix.address)),
+				   prefix.bits);
+	return hash;
+}
+
+uint64_t rule_pairs_hash_list(const struct operand_list *list)
+{
+	uint64_t sum = 0;
+
+	list_for_each (operand, list)
+		sum += rule_pairs_hash_operand(operand);
+	return sum;
+}
+
+static uint64_t hash_rule(const struct rule *rule)
+{
+	uint64_t hash = with_text(0, rule->tier->name);
+
+	hash = with_number(hash, rule->action);
+	hash = with_number(hash, rule->direction);
+	hash = with_number(hash, rule->disabled);
+	hash = with_number(hash, rule->times != NULL);
+	hash = with_number(hash, rule_pairs_hash_list(&rule->from));
+	hash = with_number(hash, rule_pairs_hash_list(&rule->to));
+	hash = with_number(hash, rule_pairs_hash_list(&rule->applied_to));
+	hash = with_number(hash, rule->same.nr);
+	for (size_t n = 0; n < rule_nr_compared(rule); n++)
+		hash = with_text(hash, rule_compared_key(rule, n));
+	for (int field = 0; field < DFW_FIELDS; field++)
+		hash = with_ranges(hash, &rule->fields[field]);
+	hash = with_ranges(hash, &rule->traffic->values);
+	return with_ranges(hash, &rule->traffic->sources);
+}
+
+/* Sets *hashes to those of the rules, and returns a table from each hash to its first rule. */
+static struct hash_table index_rules(struct arena *arena, const struct policy *policy,
+				     uint64_t **hashes)
+{
+	struct hash_table index = {};
+
+	*hashes = arena_new(arena, uint64_t, policy->nr_rules);
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		(*hashes)[i] = hash_rule(policy->rules[i]);
+		hash_table_add(arena, &index, &(*hashes)[i], sizeof(**hashes), policy->rules[i]);
+	}
+	return index;
+}
+
+static const struct rule **look_up_all(struct arena *arena, const struct hash_table *index,
+				       const uint64_t *hashes, size_t nr)
+{
+	const struct rule **found = arena_new(arena, const struct rule *, nr);
+
+	for (size_t i = 0; i < nr; i++)
+		found[i] = hash_table_find(index, &hashes[i], sizeof(*hashes));
+	return found;
+}
+
+struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *before,
+				  const struct policy *after)
+{
+	uint64_t *old_hashes, *new_hashes;
+	const struct hash_table old_rules = index_rules(arena, before, &old_hashes);
+	const struct hash_table new_rules = index_rules(arena, after, &new_hashes);
+
+	return (struct rule_pairs){
+		.successors = look_up_all(arena, &new_rules, old_hashes, before->nr_rules),
+		.predecessors = look_up_all(arena, &old_rules, new_hashes, after->nr_rules),
+	};
+}

@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_RULE_PAIRS_H
+#define DFW_LOADER_RULE_PAIRS_H
+
+/* Finds the rules that a new policy has kept. Such a rule has the same tier, action, ends and
+ * services, under any name. */
+
+#include "policy/language/model.h"
+
+/* Both arrays are indexed by a rule's `order`, and have NULL for a rule without a counterpart. */
+struct rule_pairs {
+	const struct rule **successors;	  /* of the old rules */
+	const struct rule **predecessors; /* of the new ones */
+};
+
+struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *before,
+				  const struct policy *after);
+
+/* Returns a hash of what an operand says. A group counts by its name. */
+uint64_t rule_pairs_hash_operand(const struct operand *operand);
+/* Likewise for a list. The order of its operands does not count. */
+uint64_t rule_pairs_hash_list(const struct operand_list *list);
+
+#endif

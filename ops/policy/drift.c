@@ -1,0 +1,268 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Keeps a file or a rollback from erasing the edits that no file has. */
+#include "ops/policy/drift.h"
+#include "libdfw/control/audit_log.h"
+#include "libdfw/model/policy/followed_files.h"
+#include "policy/edit/statements.h"
+#include "policy/language/syntax.h"
+
+#define SHOWN_MAX	 8 /* lines in a refusal */
+#define SHOWN_LINE_BYTES 160
+
+RECORD_DEFINE(policy_drift_arguments, POLICY_DRIFT_ARGUMENTS_FIELDS);
+RECORD_DEFINE(policy_drift, POLICY_DRIFT_FIELDS);
+
+/* The drift of one part. */
+struct drift {
+	const char *part;
+	struct policy_generation file; /* its number is 0 if there is none */
+	bool exists;
+	struct policy_edits edits;
+};
+
+static void release_policy(void *policy)
+{
+	policy_free(policy);
+}
+
+/* Parses a part alone. Returns NULL if the texts lack it, or have errors. */
+static struct policy *parse_part(struct arena *arena, const struct dated_policy *texts,
+				 const char *part)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	const struct policy_bundle saved = bundle_without_followed(arena, &texts->bundle);
+	const char *tenants_text = bundle_part_text(&saved, part);
+	struct dated_policy own = *texts;
+	struct policy *policy = NULL;
+	int r = -ENOENT;
+
+	own.bundle = bundle_of_operator(arena, &saved);
+	if (tenants_text)
+		r = policy_parse_fragment(part, tenants_text, &policy, NULL, &errors);
+	else if (streq(part, OPERATOR_PART) && own.bundle.files.nr)
+		r = dated_policy_parse(&own, &policy, &errors);
+	arena_on_free(arena, release_policy, policy);
+	return r == 0 ? policy : NULL;
+}
+
+static struct drift find_drift(const char *instance, struct arena *arena,
+			       const struct policy_generation *active, const char *part)
+{
+	const uint32_t number = revisions_last_file(instance, active->policy.generation, part);
+	struct drift drift = {.part = part};
+
+	if (number == active->policy.generation) {
+		drift.file = *active;
+		return drift;
+	}
+	if (number && revisions_read(instance, number, arena, &drift.file) < 0) {
+		failure_forget();
+		drift.file = (struct policy_generation){};
+	}
+	drift.exists = bundle_part_version(&drift.file.policy.bundle, part) !=
+		       bundle_part_version(&generation_in_force(active)->bundle, part);
+	return drift;
+}
+
+/* Lists the edits that `next` would undo, or with NULL all. It lists none if `next` has errors,
+ * which dfwd reports, or if the active texts have, which must not prevent their replacement. */
+static void list_edits(struct arena *arena, const struct policy_generation *active,
+		       const struct policy_bundle *next, struct drift *drift)
+{
+	const struct dated_policy *present = generation_in_force(active);
+	const struct policy *base, *edited, *after;
+	struct hash_table delegated = {};
+
+	if (!drift->exists)
+		return;
+	after = base = parse_part(arena, &drift->file.policy, drift->part);
+	edited = parse_part(arena, present, drift->part);
+	if (next)
+		after = parse_part(arena, &(struct dated_policy){.bundle = *next}, drift->part);
+	if (!edited || (next && !after))
+		return;
+	/* What the operator's text says of a tenant's tier has no effect. */
+	list_for_each (file, &present->bundle.files)
+		if (tenant_of_file(file->name) && streq(drift->part, OPERATOR_PART))
+			hash_table_add_name(arena, &delegated, tenant_of_file(file->name), file);
+	drift->edits = statements_undone(arena, base, edited, after, &delegated);
+}
+
+static const char *shown_edits(struct arena *arena, const struct policy_edits *edits)
+{
+	const char *text = "";
+
+	for (size_t i = 0; i < edits->nr && i < SHOWN_MAX; i++) {
+		const char *line = edits->items[i].line;
+		size_t bytes = strnlen(line, SHOWN_LINE_BYTES);
+
+		while ((line[bytes] & 0xc0) == 0x80) /* within a character */
+			bytes--;
+		text = arena_printf(arena, "%s\n  %.*s%s", text, (int)bytes, line,
+				    line[bytes] ? "..." : "");
+	}
+	if (edits->nr > SHOWN_MAX)
+		return arena_printf(arena, "%s\n  and %zu more", text, edits->nr - SHOWN_MAX);
+	return text;
+}
+
+static int refuse_file(struct arena *arena, const struct drift *drift)
+{
+	const char *since = "that no file is known to have made";
+
+	if (drift->file.policy.generation)
+		since = arena_printf(arena, "that were made since generation %u",
+				     drift->file.policy.generation);
+	return fail_detail(
+		ERROR_LOST_DENIAL,
+		"this file would undo edits of the policy %s:%s\nnothing was changed; to "
+		"keep them, make them in the file too (`dfwctl policy show` prints the "
+		"active text); to discard them, give --force=lost-denial",
+		since, shown_edits(arena, &drift->edits));
+}
+
+static void add_denials(struct arena *arena, const struct policy_edits *edits,
+			struct policy_edits *denials)
+{
+	list_for_each (edit, edits)
+		if (edit->added_rule && rule_denies(edit->added_rule))
+			*list_push(arena, denials) = *edit;
+}
+
+/* A write ends the report of a fork, so a file must have the denials of the side that has lost. */
+static int check_lost_sides(const char *instance, struct arena *arena,
+			    const struct policy_change *change, struct drift drift)
+{
+	uint32_t number = UINT32_MAX;
+
+	while ((number = revisions_lost_below(instance, number, drift.part))) {
+		struct policy_edits denials = {};
+		struct policy_generation lost;
+		const int r = revisions_read(instance, number, arena, &lost);
+
+		if (r < 0)
+			return r;
+		drift.exists = true;
+		drift.edits = (struct policy_edits){};
+		list_edits(arena, &lost, &change->whole, &drift);
+		add_denials(arena, &drift.edits, &denials);
+		if (denials.nr)
+			return fail_detail(
+				ERROR_LOST_DENIAL,
+				"generation %u has lost in a fork, and this file lacks its "
+				"denials:%s\nnothing was changed; add them to the file, or "
+				"give --force=lost-denial",
+				number, shown_edits(arena, &denials));
+	}
+	return 0;
+}
+
+/* Whether the file replaces the part. A part that it deletes was named by --reclaim, and one that
+ * an operator's text changes is checked by delegation_merge_text(). */
+static bool replaces_part(const struct dfw_context *context, const struct policy_change *change,
+			  const char *part)
+{
+	if (context->view)
+		return bundle_part_text(texts_before(change), part);
+	return streq(part, OPERATOR_PART) && change->base.policy.generation && !change->is_blind;
+}
+
+int drift_check_file(const struct dfw_context *context, struct arena *arena,
+		     struct policy_change *change)
+{
+	const bool is_forced = is_waived_by_name(change->options->force, CHECK_LOST_DENIAL);
+
+	list_for_each (part, &change->update.parts) {
+		struct drift drift;
+		int r;
+
+		if (!replaces_part(context, change, *part))
+			continue;
+		drift = find_drift(context->instance, arena, &change->base, *part);
+		if (drift.exists && kind_of_change(change) == CHANGE_APPLY &&
+		    !bundle_changed_parts(arena, texts_before(change), &change->whole).nr)
+			change->update.author.cause = change_cause_of(arena, CHANGE_ADOPT, NULL);
+		if (is_forced)
+			continue;
+		/* An edit may be on its way to this host. */
+		if (!is_waived_by_name(change->options->force, CHECK_NEWER_POLICY))
+			policy_change_expect(arena, change, *part);
+		list_edits(arena, &change->base, &change->whole, &drift);
+		if (drift.edits.nr)
+			return refuse_file(arena, &drift);
+		r = check_lost_sides(context->instance, arena, change, drift);
+		if (r < 0)
+			return r;
+	}
+	return 0;
+}
+
+static bool undoes_own_last_change(const struct dfw_context *context, struct arena *arena,
+				   const struct policy_change *change, const char *part)
+{
+	const struct string_list parts = {.items = &part, .nr = 1};
+	const char *author = revisions_last_author(context->instance, arena, part).who;
+	unsigned int previous = 0;
+
+	if (!is_same_user(author, audit_user(context->user)))
+		return false;
+	if (revisions_rollback_target(context->instance, &change->base, &parts, &previous) < 0)
+		failure_forget();
+	return previous <= change->restored.generation;
+}
+
+int drift_check_rollback(const struct dfw_context *context, struct arena *arena,
+			 struct policy_change *change)
+{
+	struct policy_edits denials = {};
+
+	if (change->is_blind || is_waived_by_name(change->options->force, CHECK_LOST_DENIAL))
+		return 0;
+	list_for_each (part, &change->update.parts) {
+		struct drift drift = find_drift(context->instance, arena, &change->base, *part);
+
+		if (!drift.exists || undoes_own_last_change(context, arena, change, *part))
+			continue;
+		list_edits(arena, &change->base, &change->whole, &drift);
+		add_denials(arena, &drift.edits, &denials);
+	}
+	if (!denials.nr)
+		return 0;
+	return fail_detail(
+		ERROR_LOST_DENIAL,
+		"the rollback to generation %u would also take these denials away, which "
+		"no file has:%s\nnothing was changed; give --force=lost-denial if that is "
+		"meant",
+		change->restored.generation, shown_edits(arena, &denials));
+}
+
+static int report_drift(const struct dfw_context *context, struct arena *arena,
+			const struct policy_drift_arguments *arguments, struct policy_drift *result)
+{
+	struct policy_change change = {};
+	int r = policy_change_begin(context, arena, &change);
+	const struct string_list own = change.update.parts;
+
+	if (r == 0 && arguments->texts)
+		r = policy_change_texts(context, arena, arguments->texts, &change);
+	if (r < 0)
+		return r;
+	list_for_each (part, &own) {
+		struct drift drift = find_drift(context->instance, arena, &change.base, *part);
+
+		list_edits(arena, &change.base, arguments->texts ? &change.whole : NULL, &drift);
+		if (drift.file.policy.generation)
+			result->since = SOME_I64(drift.file.policy.generation);
+		list_for_each (edit, &drift.edits)
+			*list_push(arena, &result->edits) = edit->line;
+	}
+	return 0;
+}
+OPERATION_RUNS(policy_drift, report_drift);
+
+const struct operation operation_policy_drift = {
+	.name = "policy-drift",
+	.help = "the edits of the caller's part of the policy since a file was last applied",
+	.signature = signature_of_policy_drift,
+	.run = stub_policy_drift,
+};
