@@ -34,4 +34,17 @@ static inline const char *tag_values(const char *text)
 	return "";
 }
 
+/* Whether dfw, a follower or an import makes the tags with this key. `nocase` does not loosen such a key, since
+ * a guest's owner may choose the rest of it. */
+static inline bool tag_key_is_platforms(const char *key)
+{
+	static const char *const prefixes[] = {
+		"dfw-", "label:", "container:", "k8s:", "pod:", "ns:", "nsx:"};
+
+	for (size_t i = 0; i < sizeof(prefixes) / sizeof(prefixes[0]); i++)
+		if (strncmp(key, prefixes[i], strlen(prefixes[i])) == 0)
+			return true;
+	return false;
+}
+
 #endif

@@ -122,19 +122,28 @@ static void index_lower_tag(struct vport_bitmaps *vports, const struct policy_ta
 	char value[TAG_VALUE_BYTES];
 
 	index_in(arena, &vports->by_lower_tag, key, vport);
-	index_in(arena, &vports->by_lower_tag, arena_printf(arena, "%s=%s", key, whole), vport);
+	index_in(arena, &vports->by_lower_tag, arena_printf(arena, "=%s", whole), vport);
 	for (const char *rest = tag_values(whole); tag_next_value(&rest, value);)
-		index_in(arena, &vports->by_lower_tag, arena_printf(arena, "%s=%s", key, value),
-			 vport);
+		index_in(arena, &vports->by_lower_tag, arena_printf(arena, "=%s", value), vport);
 }
 
-/* Returns the vports with this "key" or "key=value" in any case, or NULL. */
-static const struct vport_indices *find_tag_nocase(struct vport_bitmaps *vports, const char *text)
+/* Returns the vports that may match a test with `nocase`, or NULL: those with its value, or else
+ * those with its key, or else all. */
+static const struct vport_indices *find_tag_nocase(struct vport_bitmaps *vports,
+						   const struct tag_expr *test)
 {
-	for (size_t i = 0; !vports->has_lower_tags && i < vports->nr; i++)
+	const bool has_key = !strchr(test->key, '*');
+	const char *text = has_key ? test->key : "=";
+
+	for (size_t i = 0; !vports->has_lower_tags && i < vports->nr; i++) {
+		index_in(vports->arena, &vports->by_lower_tag, "=", i);
 		for (size_t j = 0; j < vports->items[i].nr_tags; j++)
 			index_lower_tag(vports, &vports->items[i].tags[j], i);
+	}
 	vports->has_lower_tags = true;
+	/* Many keys have the value "yes". */
+	if (test->value && !test->pattern && !(has_key && streq(test->value, "yes")))
+		text = arena_printf(vports->arena, "=%s", test->value);
 	return hash_table_find_name(&vports->by_lower_tag, arena_lower(vports->arena, text));
 }
 
@@ -210,6 +219,15 @@ static bool is_same_text(const struct tag_expr *expr, const char *wanted, const 
 	return strcmp(wanted, text) == 0;
 }
 
+bool tag_test_has_key(const struct tag_expr *test, const char *key)
+{
+	if (!test->nocase || tag_key_is_platforms(key))
+		return strcmp(test->key, key) == 0;
+	if (strchr(test->key, '*'))
+		return fnmatch(test->key, key, FNM_CASEFOLD) == 0;
+	return strcasecmp(test->key, key) == 0;
+}
+
 static bool value_matches(const struct tag_expr *expr, const char *value, struct meter *meter)
 {
 	if (expr->pattern)
@@ -226,7 +244,7 @@ static bool has_tag(const struct policy_vport *vport, const struct tag_expr *exp
 		const struct policy_tag *tag = &vport->tags[i];
 		char value[TAG_VALUE_BYTES];
 
-		if (!is_same_text(expr, expr->key, tag->key))
+		if (!tag_test_has_key(expr, tag->key))
 			continue;
 		if (value_matches(expr, tag->value, meter))
 			return true;
@@ -327,7 +345,7 @@ static void add_tagged(const struct vport_bitmaps *vports, const struct vport_in
 		       const struct tag_expr *leaf, uint64_t *bits)
 {
 	list_for_each (index, list)
-		if (!leaf->pattern ||
+		if ((!leaf->pattern && !leaf->nocase) ||
 		    has_tag(&vports->items[*index], leaf, meter_of_open_pattern(vports)))
 			bitmap_set(bits, *index);
 }
@@ -357,12 +375,12 @@ static const uint64_t *vports_of_leaf(struct vport_bitmaps *vports, const struct
 {
 	const char *text = leaf->pattern ? leaf->key : leaf->text;
 	const struct vport_indices *list = leaf->nocase
-						   ? find_tag_nocase(vports, text)
+						   ? find_tag_nocase(vports, leaf)
 						   : hash_table_find_name(&vports->by_tag, text);
 	uint64_t *bits = scratch_bitmap(vports, level);
 	const size_t nr = vports->nr;
 
-	if (leaf->pattern && own) {
+	if ((leaf->pattern || leaf->nocase) && own) {
 		for (size_t i = next_set_bit(own, 0, nr); i < nr; i = next_set_bit(own, i + 1, nr))
 			if (has_tag(&vports->items[i], leaf, vports->meter))
 				bitmap_set(bits, i);

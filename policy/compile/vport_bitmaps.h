@@ -26,8 +26,8 @@ struct vport_bitmaps {
 	/* The bitmaps that take long to make, by their text: those of patterns for names, and of
 	 * common tags with and without a pattern. */
 	struct hash_table name_patterns, tag_patterns, common_tags;
-	/* Like `by_tag` in lower case, and the same for the names of VMs. Few policies need them,
-	 * so each is filled at its first use. */
+	/* The vports by "key" and "=value", and by the names of their VMs, all in lower case. Few
+	 * policies need them, so each is filled at its first use. */
 	struct hash_table by_lower_tag, by_lower_vm;
 	bool has_lower_tags, has_lower_vms;
 	/* The bitmaps of tags with `nocase`, and of patterns for VMs, by their text. */
@@ -62,6 +62,9 @@ const uint64_t *vport_bitmap_of_tier(struct vport_bitmaps *vports, const struct 
 bool vport_bitmaps_any(struct vport_bitmaps *vports, const struct operand *operand);
 /* Adds the vports that the operand selects to `bits`. */
 void vport_bitmaps_add(struct vport_bitmaps *vports, const struct operand *operand, uint64_t *bits);
+
+/* Whether a leaf of a tag expression looks at the tags with this key. */
+bool tag_test_has_key(const struct tag_expr *test, const char *key);
 
 /* Asks whether an operand of kind any-vport, vport, tag or group selects one vport, without a list
  * of vports. `known` caches the answers for groups and must start zeroed. */

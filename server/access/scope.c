@@ -76,6 +76,9 @@ bool scope_owns(const struct scope *scope, enum scope_kind kind, const char *nam
 	 * including dfw's own. */
 	if (kind == SCOPE_SERVICE && service_is_built_in(name))
 		return false;
+	list_for_each (test, &scope->loose_tests)
+		if (kind == SCOPE_TAG_KEY && tag_test_has_key(*test, name))
+			return false;
 	return !object || !object->foreign;
 }
 
@@ -92,6 +95,8 @@ static void mark_object(struct scope *scope, enum mark mark, struct scope_object
 
 static void mark_tag_keys(struct scope *scope, enum mark mark, const struct tag_expr *expression)
 {
+	if (expression->nocase && mark == MARK_FOREIGN)
+		*list_push(&scope->arena, &scope->loose_tests) = expression;
 	if (expression->key)
 		mark_object(scope, mark, find_or_add(scope, SCOPE_TAG_KEY, expression->key));
 	list_for_each (child, &expression->children)
@@ -108,6 +113,8 @@ static void note_borrowed_keys(struct scope *scope, const struct tier *tier,
 
 	list_for_each (child, &expression->children)
 		note_borrowed_keys(scope, tier, *child);
+	if (expression->nocase && !tier_is_delegated(tier))
+		*list_push(&scope->arena, &scope->loose_tests) = expression;
 	if (!is_named_for_editor(scope, expression->key))
 		return;
 	key = find_or_add(scope, SCOPE_TAG_KEY, expression->key);

@@ -56,6 +56,8 @@ struct scope {
 	LIST_OF(struct scope_object *) objects;
 	struct hash_table objects_by_name[SCOPE_KINDS];
 	LIST_OF(struct scope_object *) borrowed_keys; /* those with `used_within` */
+	/* Others' tests with `nocase`, which may look at keys of the editor. */
+	LIST_OF(const struct tag_expr *) loose_tests;
 	LIST_OF(struct scope_vport *) vports; /* those that the editor's tiers or networks name */
 	struct db *db;			      /* for looking up the names of all other vports */
 	struct hash_table vports_by_name;
