@@ -321,6 +321,7 @@ struct firewall {
 	const char *refusal;	   /* why the import has failed, or NULL */
 	const char *earlier;	   /* the text of a policy that the result is added to */
 	const char *output;	   /* the file for the policy; NULL: none */
+	const char *inventory;	   /* the file for the VMs of NSX; NULL: none */
 	/* The groups that are too long for a policy. Each gets a file beside `output`. */
 	LIST_OF(struct address_list {
 		const char *file;
@@ -606,5 +607,7 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 int read_nsx_json(struct firewall *firewall, const char *file, const json_t *root);
 /* Adds the objects of NSX to the policy. Returns whether they hold a rule. */
 bool write_nsx(struct firewall *firewall, struct document *document);
+/* Diagnoses the host names of the finished policy, if it trusts no resolver. */
+void check_nsx_resolvers(struct firewall *firewall, const char *text);
 
 #endif

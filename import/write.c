@@ -958,6 +958,8 @@ char *write_policy(struct firewall *firewall, char **error)
 	document_begin(&writer.document, firewall);
 	if (firewall->nsx ? write_nsx(firewall, &writer.document) : write_imported_tiers(&writer))
 		text = document_text(&writer.document, error);
+	if (text && firewall->nsx)
+		check_nsx_resolvers(firewall, text);
 	document_free(&writer.document);
 	return text;
 }

@@ -34,8 +34,8 @@ static inline const char *tag_values(const char *text)
 	return "";
 }
 
-/* Whether dfw, a follower or an import makes the tags with this key. `nocase` does not loosen such a key, since
- * a guest's owner may choose the rest of it. */
+/* Whether dfw, a follower or an import makes the tags with this key. `nocase` does not loosen such
+ * a key, since a guest's owner may choose the rest of it. */
 static inline bool tag_key_is_platforms(const char *key)
 {
 	static const char *const prefixes[] = {

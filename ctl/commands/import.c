@@ -13,6 +13,8 @@
 #include "ctl/cli/output.h"
 #include "common/base/file.h"
 #include "import/netns.h"
+#include "import/nsx/inventory.h"
+#include "import/nsx/verify.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "policy/language/build.h"
@@ -125,11 +127,15 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	const struct import_format *format = find_format(call->arguments[0]);
 	const char **interfaces = arena_new(&firewall->arena, const char *, call->nr_options + 1);
 	const char *family = given_value(call, "--family");
+	const bool is_nsx = streq(format->name, "nsx");
 	size_t nr = 0;
 
-	if (!format->netfilter && (given(call, "--verify") || given(call, "--add-to")))
-		return fail(-EINVAL,
-			    "--verify and --add-to are for the formats nft, iptables and ufw");
+	if (!format->netfilter && given(call, "--add-to"))
+		return fail(-EINVAL, "--add-to is for the formats nft, iptables and ufw");
+	if (!format->netfilter && !is_nsx && given(call, "--verify"))
+		return fail(-EINVAL, "--verify is for the formats nft, iptables, ufw and nsx");
+	if (!is_nsx && firewall->inventory)
+		return fail(-EINVAL, "--inventory is for the format nsx");
 	if (family)
 		firewall->family = streq(family, "ipv6") ? FAMILY_V6 : FAMILY_V4;
 	firewall->lenient = given(call, "--lenient");
@@ -301,6 +307,23 @@ static bool written(const char *file, const char *text)
 	return r >= 0;
 }
 
+static bool inventory_written(struct firewall *firewall)
+{
+	const struct nsx_export export = nsx_export_of(firewall);
+	const char *text = nsx_inventory_text(&export);
+
+	if (!text)
+		print_error("--inventory: give the list of VMs as a file, too");
+	return text && written(firewall->inventory, text);
+}
+
+static struct verification *verify_policy(struct firewall *firewall, const char *policy)
+{
+	if (firewall->nsx)
+		return nsx_verify(firewall, policy);
+	return verify_import(firewall, policy);
+}
+
 static enum exit_status write_result(const struct invocation *call, struct firewall *firewall,
 				     const char *policy, struct verification *verified)
 {
@@ -314,6 +337,8 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 	for (size_t i = 0; text && i < firewall->lists.nr; i++)
 		if (!written(firewall->lists.items[i].file, firewall->lists.items[i].text))
 			return EXIT_FAILED;
+	if (text && firewall->inventory && !inventory_written(firewall))
+		return EXIT_FAILED;
 	if (text && file && !written(file, text))
 		return EXIT_FAILED;
 	if (!call->json) {
@@ -343,7 +368,9 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 static enum exit_status run_import(const struct invocation *call)
 {
 	_cleanup_(firewall_free) struct firewall firewall = {
-		.vport = given_value(call, "--vport"), .output = given_value(call, "--output")};
+		.vport = given_value(call, "--vport"),
+		.output = given_value(call, "--output"),
+		.inventory = given_value(call, "--inventory")};
 	_cleanup_free_ char *policy = NULL, *error = NULL;
 	struct verification *verified = NULL;
 
@@ -353,7 +380,7 @@ static enum exit_status run_import(const struct invocation *call)
 		return EXIT_INPUT;
 	}
 	policy = write_policy(&firewall, &error);
-	if (policy && given(call, "--verify") && !(verified = verify_import(&firewall, policy))) {
+	if (policy && given(call, "--verify") && !(verified = verify_policy(&firewall, policy))) {
 		remember_error(failure_text(-EIO));
 		return EXIT_FAILED;
 	}
@@ -398,6 +425,7 @@ static const struct option_spec import_options[] = {
 	 .help = "leave out the drops and limits that are not translated, instead of widening "
 		 "them"},
 	FILE_OPTION("--add-to", "begin with this policy, which imports for other vports have made"),
+	FILE_OPTION("--inventory", "nsx: write the VMs to this file, for `dfwctl vm import`"),
 	{.name = "--output",
 	 .argument = "FILE",
 	 .letter = 'o',
@@ -429,10 +457,10 @@ const struct command import_command = {
 		"`openstack security group rule list --long -f json`; vports need a tag with "
 		"the name of their security group. nsx: answers of NSX's Policy API with the "
 		"security policies, groups and services, such as that for "
-		"/policy/api/v1/infra?filter=Type-, and the list of VMs if there is one. "
-		"Categories become tiers. Vports need the tag SCOPE=TAG for each tag of their VM, "
-		"or TAG=yes if it has no scope; with the list of VMs, diagnostics name these "
-		"tags.\n"
+		"/policy/api/v1/infra?filter=Type-, and all pages of the lists of VMs and of their "
+		"interfaces. Categories become tiers, and a rule is named SECTION-RULE-ID. A VM "
+		"needs the tag SCOPE=TAG for each of its tags, or TAG=yes without a scope; "
+		"--inventory writes them.\n"
 		"Without --vport, the first three formats describe a firewall between VMs, as "
 		"on a hypervisor or router. Rules for forwarded packets are imported, and "
 		"rules for the host itself are left out. With --vport it is the reverse. All "
@@ -465,7 +493,9 @@ const struct command import_command = {
 		"Limits, the difference between drop and reject, and tables of the family bridge "
 		"are not compared. All packets have the DSCP 0, and schedules are tried only at "
 		"the "
-		"present time. It needs ip, nft and the original's own programs.\n"
+		"present time. It needs ip, nft and the original's own programs. For nsx, an "
+		"evaluator that follows NSX's documents decides up to 60,000 flows between the "
+		"listed VMs and addresses, beside the compiled policy.\n"
 		"Read the policy, then try it: `dfwctl policy apply --dry-run`.",
 	.signature = signature_of_import_result,
 	.anywhere = true,

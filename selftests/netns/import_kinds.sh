@@ -310,12 +310,8 @@ nsx() {
     it "NSX: $3, $4 ${5:-}" judged "$1" "$2" nsx n.json
 }
 TAG='"key": "Tag", "value": "prod"'
-nsx wider 'each scope' "$TAG" '"action": "DROP"'
-nsx narrower 'each scope' "$TAG" '"action": "ALLOW"'
-nsx wider 'each scope' "$TAG" '"action": "ALLOW", "sources_excluded": true'
-nsx exact 'prod=yes or env=prod' "$TAG" '"action": "DROP"' \
-    '{"id": "a", "tags": [{"scope": "env", "tag": "prod"}]}'
-nsx exact 'needs.*--tag \+app_db-.*tag app_db-\w+=yes' '"key": "Tag", "value": "app|db"' \
+nsx exact 'prod=yes nocase or .*\*.*=prod nocase' "$TAG" '"action": "DROP"'
+nsx exact 'needs.*--tag .\+app=web;db.*tag app=db' '"key": "Tag", "value": "app|db"' \
     '"action": "DROP"' \
     '{"id": "a", "tags": [{"scope": "app", "tag": "web"}, {"scope": "app", "tag": "db"}]}'
 nsx wider 'another VM' '"key": "Name", "value": "a b"' '"action": "ALLOW"' \
@@ -324,7 +320,7 @@ UDP='"resource_type": "L4PortSetServiceEntry", "l4_protocol": "UDP", "destinatio
 nsx wider 'dhcp off' "$TAG" '"action": "DROP", "service_entries": [{'"$UDP"': ["67", "68"]}]' '{}'
 nsx exact 'udp 67-69' "$TAG" '"action": "DROP", "service_entries": [{'"$UDP"': ["67-69"]}]' '{}'
 POLICY='"category": "Application", "rules": [{"id": "r", "action": "ALLOW"}]'
-whole narrower 'VMs of its project' nsx \
+whole narrower 'which VMs are in the project' nsx \
     '{"security_policies": [{"path": "/orgs/default/projects/p/infra/s", '"$POLICY}]}"
 whole wider 'two objects' nsx '{"groups": [{"id": "g", "expression": []},
     {"id": "g", "expression": [{}]}], "security_policies": [{'"$POLICY}]}"

@@ -617,7 +617,8 @@ static void read_nsx_rule(const char *rule)
 					"['10.0.0.5-10.0.0.9']}]}, "
 					"{'path': '/g/os', 'expression': [{'resource_type': "
 					"'Condition', 'key': 'OSName'}]}], "
-					"'security_policies': [{'category': 'Application', "
+					"'security_policies': [{'id': 'a', 'category': "
+					"'Application', "
 					"'sequence_number': 9, 'rules': "
 					"[{'id': 'last', 'action': 'REJECT', 'sequence_number': 2, "
 					"'logged': true}, "
@@ -638,21 +639,22 @@ static void test_nsx(void)
 	TEST("NSX: categories are tiers, a jump passes, and the last rule is the default")
 	{
 		read_nsx_rule(jump);
-		CHECK(gives("tier environment {\n\tr: pass from everywhere, not db to "
+		CHECK(gives("tier environment {\n\tenv-r: pass from everywhere, not db to "
 			    "10.1.0.0/16\n}\n\n"
 			    "tier application applied-to db {\n"
-			    "\tweb: allow in to everywhere service Web\n}\n\n"
+			    "\ta-web: allow in to everywhere service Web\n}\n\n"
 			    "default in reject log"));
 	}
 	TEST("NSX: groups have their tags and addresses")
 	{
 		read_nsx_rule(jump);
-		CHECK(gives("group db {\n\ttag app=db and prod=yes\n\t10.0.0.5-10.0.0.9\n}"));
+		CHECK(gives("group db {\n\ttag app=db nocase and (prod=yes nocase or \"*\"=prod "
+			    "nocase)\n\t10.0.0.5-10.0.0.9\n}"));
 	}
 	TEST("NSX: a condition that is not known never allows more")
 	{
 		read_nsx_rule("'action': 'ALLOW', 'profiles': ['/p/SSL']");
-		CHECK(gives("}\n\ntier application"));
+		CHECK(most_severe() == RANK_WIDER);
 		read_nsx_rule("'action': 'JUMP_TO_APPLICATION', 'source_groups': ['/g/os'], "
 			      "'services': ['/s/web']");
 		CHECK(gives("r: drop from everywhere to everywhere service Web"));

@@ -143,6 +143,12 @@ static const char *fault_of_value(const char *value)
 
 /* ---- Parsing --------------------------------------------------------------------------------- */
 
+bool tag_is_verbatim(struct arena *arena, const char *text)
+{
+	return streq(tag_trim(arena, text), text) && !strstr(text, TAG_VALUE_SEPARATOR) &&
+	       !has_further_tag(text) && !fault_of_value(text);
+}
+
 static int refuse_tag(struct arena *arena, const char *key, const char *value, const char *fault)
 {
 	char *shown = arena_printf(arena, "%.80s=%.80s", key, value);

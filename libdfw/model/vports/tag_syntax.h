@@ -9,6 +9,8 @@
 
 /* Returns a copy without the blanks at both ends, including the no-break and zero-width ones. */
 const char *tag_trim(struct arena *arena, const char *text);
+/* Whether tag_parse() takes the text as a value, and leaves it as it is. */
+bool tag_is_verbatim(struct arena *arena, const char *text);
 
 /* Sets *tag to the key and the value, each trimmed, as is each of several values. `value` may be
  * NULL, for a tag to remove: then only the key is trimmed, so that any stored tag can be removed.
