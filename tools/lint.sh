@@ -3,7 +3,8 @@
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all: format columns prose plain layers tidy
-# sparse shell man packages first-line leftovers faults table inventory codecs console.
+# sparse shell man packages first-line leftovers faults table inventory codecs console python
+# typescript.
 #
 # lint.sh --list prints those names. Two options may come before the checks:
 #   --built   runs no make, so the programs, the packages and Biome must be there.
@@ -16,7 +17,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
 CHECKS=(format columns prose plain layers tidy sparse shell man packages first-line leftovers
-    faults table inventory codecs console)
+    faults table inventory codecs console python typescript)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -208,6 +209,55 @@ check_console() {
     make -s $BUILD/npm/lint/installed &&
         (cd server/console && "$biome" ci --error-on-warnings --colors=off) &&
         ! grep -Hn '"resolved":' server/console/package-lock.json
+}
+
+# new_files: passes on those of the listed files that tools/unchecked lacks
+new_files() {
+    grep -vxFf tools/unchecked
+    return 0
+}
+
+# linter PROGRAM ARGUMENT...: runs ruff, mypy or tsc. Debian 12 has no ruff, and its other two are
+# too old, so they come from conda-forge.
+linter() {
+    local folder=$PWD/$BUILD/linters
+    if [[ ! -e $folder/installed ]]; then
+        command -v micromamba >/dev/null || { echo "this check needs micromamba"; return 1; }
+        micromamba create -y -q -p "$folder" -c conda-forge ruff=0.16 mypy=2.3 typescript=5.9 &&
+            touch "$folder/installed" || return 1
+    fi
+    micromamba run -p "$folder" "$@"
+}
+
+# ruff lints new Python, and mypy checks the types of that which is no test.
+check_python() {
+    local files sources status=0
+    mapfile -t files < <({
+        named '*.py'
+        awk '/^#!.*python/ { print FILENAME } { nextfile }' "${FILES[@]}"
+    } | sort -u | new_files)
+    mapfile -t sources < <(printf '%s\n' "${files[@]}" | grep -v -e '^selftests/' -e '^$')
+    ((${#files[@]} == 0)) ||
+        linter ruff check --quiet --no-cache --config tools/ruff.toml "${files[@]}" || status=1
+    ((${#sources[@]} == 0)) ||
+        linter mypy --strict --follow-imports=silent --allow-untyped-calls --scripts-are-modules \
+            --cache-dir=/dev/null "${sources[@]}" || status=1
+    return $status
+}
+
+# TypeScript checks the console's new files by their JSDoc comments. It also reads the older files
+# that they import, but its findings there do not count.
+check_typescript() {
+    local files project=$BUILD/tsconfig.json found
+    mapfile -t files < <(named 'server/console/*.js' | new_files)
+    ((${#files[@]})) || return 0
+    jq -n --args '{files: [$ARGS.positional[] | "../" + .], compilerOptions: {allowJs: true,
+        checkJs: true, strict: true, noEmit: true, skipLibCheck: true, target: "esnext",
+        module: "preserve", types: [], paths: {"*": ["./npm/bundle/node_modules/*"]}}}' \
+        "${files[@]}" >"$project"
+    linter tsc --version >/dev/null || return 1
+    found=$(linter tsc --project "$project" | grep '^[^ ]' | grep -vFf tools/unchecked)
+    [[ -z $found ]] || { echo "$found"; return 1; }
 }
 
 while :; do
