@@ -13,7 +13,8 @@ import socket
 import subprocess
 import tempfile
 import time
-from typing import Any, Callable, Iterator, NamedTuple
+from collections.abc import Callable, Iterator
+from typing import Any, NamedTuple
 
 from changes import process_seconds
 from estate import ROLES, policy_text
