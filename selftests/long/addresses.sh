@@ -121,12 +121,9 @@ it "a machine outside gets no tag with a lease that a VM has left" reused
 link_down() {
     ip -n "${VM[1]}" addr add $SPARE/24 dev eth0 && until_true 30 is_served "${VM[1]}" $SPARE &&
         ip -n "${VM[1]}" link set eth0 down && ip -n "$WIRE" addr add $SPARE/24 dev w0 &&
-        until_true 30 has_lost_spare && no_ping "$WIRE" "${VM_IP[3]}" -c 2 -i 0.3 -I $SPARE
-}
-has_lost_spare() {
-    ip -n "$WIRE" neigh flush dev w0
-    is_served "$WIRE" $SPARE >/dev/null
-    grep -q "vm1: address $SPARE has ended: .* another machine does" "${HOST_LOG[a]}"
+        until_true 30 grep -q "vm1: its device has no carrier" "${HOST_LOG[a]}" &&
+        ip -n "${VM[3]}" neigh flush all &&
+        until_true 5 no_ping "$WIRE" "${VM_IP[3]}" -c 2 -i 0.3 -I $SPARE
 }
 it "...nor with the address of a VM whose link is down" link_down
 
