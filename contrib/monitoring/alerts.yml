@@ -3,6 +3,22 @@
 groups:
   - name: dfw
     rules:
+      # A target is dfw's if its job says so, or if it has served dfw's metrics. The last part finds
+      # one that service discovery has dropped.
+      - alert: DfwSilent
+        expr: >-
+          up{job=~".*dfw.*"} == 0
+          or (up == 0 and on (job, instance) last_over_time(dfw_daemon_running[7d]))
+          or on (job, instance)
+          (last_over_time(dfw_daemon_running[1h]) unless dfw_daemon_running
+          unless on (job, instance) up)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: dfw on {{ $labels.instance }} does not answer
+          description: >-
+            The host or its exporter is down, so no other alert of it can fire. See
+            `systemctl status dfw-export@metrics` there.
       - alert: DfwdDown
         expr: dfw_daemon_running == 0
         for: 2m
@@ -76,11 +92,16 @@ groups:
             not its own
           description: >-
             `dfwctl drops --vport {{ $labels.vport }} -v` shows the packets, and gives advice.
+      # A reason's series appears with its first drops, which increase() does not see.
       - alert: DfwNoSpace
         expr: >-
-          sum by (instance, reason)
-          (increase(dfw_vport_dropped_packets_total{reason=~"flow-memory|flow-busy|internal"}[10m]))
-          > 0
+          sum by (instance, reason) (
+          dfw_vport_dropped_packets_total{reason=~"flow-memory|flow-busy|internal"}
+          unless last_over_time(
+          dfw_vport_dropped_packets_total{reason=~"flow-memory|flow-busy|internal"}[1d] offset 10m)
+          or increase(
+          dfw_vport_dropped_packets_total{reason=~"flow-memory|flow-busy|internal"}[10m])
+          ) > 0
         labels: {severity: warning}
         annotations:
           summary: >-

@@ -131,6 +131,35 @@ tests:
 EOR
     promtool test rules "$TMP/alerts.yml" >"$TMP/said" 2>&1 || because "$(cat "$TMP/said")"
 }
+first_signs() {
+    local drops=dfw_vport_dropped_packets_total
+    cat >"$TMP/alerts.yml" <<EOR
+rule_files: [$ROOT/contrib/monitoring/alerts.yml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="dfw",instance="never"}', values: '0x30'}
+      - {series: 'up{job="hosts",instance="dies"}', values: '1x4 0x25'}
+      - {series: 'dfw_daemon_running{job="hosts",instance="dies"}', values: '1x4 stale'}
+      - {series: 'dfw_daemon_running{job="hosts",instance="dropped"}', values: '1x4 stale'}
+      - {series: 'up{job="hosts",instance="well"}', values: '1x30'}
+      - {series: 'dfw_daemon_running{job="hosts",instance="well"}', values: '1x30'}
+      - {series: 'up{job="printers",instance="other"}', values: '0x30'}
+      - {series: '$drops{instance="first",reason="flow-memory"}', values: '_x25 5000x5'}
+      - {series: '$drops{instance="again",reason="flow-memory"}', values: '7x25 9x5'}
+      - {series: '$drops{instance="old",reason="flow-memory"}', values: '7x30'}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="DfwSilent",instance="never"}', value: 1}
+          - {labels: '{alertname="DfwSilent",instance="dies"}', value: 1}
+          - {labels: '{alertname="DfwSilent",instance="dropped"}', value: 1}
+          - {labels: '{alertname="DfwNoSpace",instance="first"}', value: 1}
+          - {labels: '{alertname="DfwNoSpace",instance="again"}', value: 1}
+EOR
+    promtool test rules "$TMP/alerts.yml" >"$TMP/said" 2>&1 || because "$(cat "$TMP/said")"
+}
 # Every metric that the alerts and the dashboard ask for is one that is served.
 known() {
     local name
@@ -141,6 +170,7 @@ known() {
 if command -v promtool >/dev/null; then
     it "promtool accepts the metrics" silent_promtool
     it "an open vport and one without a policy are alerts, a VM that is off is not" rules
+    it "a silent host and a first burst of drops are alerts" first_signs
 else
     skip "promtool accepts the metrics" "needs promtool (package prometheus)"
 fi
