@@ -20,6 +20,8 @@
  * to be lost (delivery.h).
  */
 #include <getopt.h>
+#include <signal.h>
+#include <sys/wait.h>
 
 #include "common/base/clock.h"
 #include "export/events.h"
@@ -92,10 +94,25 @@ static const struct exporter *find_exporter(const char *name)
 	return NULL;
 }
 
+static pid_t worker;
+
+/* The worker holds the port, which must be free for a successor once the monitor has ended. */
+static void end_worker(void)
+{
+	if (kill(worker, SIGKILL) == 0)
+		waitpid(worker, NULL, 0);
+}
+
+static void on_termination(int signal_number)
+{
+	end_worker();
+	signal(signal_number, SIG_DFL);
+	raise(signal_number);
+}
+
 /* If `address` is NULL or "", uses the exporter's default. */
 static int export(const struct exporter *exporter, const char *instance, const char *address)
 {
-	pid_t worker;
 	int fd, monitor, r;
 
 	if (!address || !address[0])
@@ -111,12 +128,15 @@ static int export(const struct exporter *exporter, const char *instance, const c
 	if (worker == 0)
 		return exporter->speak(address, fd, monitor);
 	cleanup_close(&fd);
+	signal(SIGTERM, on_termination);
+	signal(SIGINT, on_termination);
 	notify("READY=1");
 	if (exporter == &exporter_metrics)
 		notify_alive_while_busy();
 	else
 		export_events_resume(instance, exporter->name, address);
 	r = export_ask_serve(monitor, instance, exporter->requests, export_events_are_cut_off);
+	end_worker();
 	if (r < 0)
 		return fail_errno(r, "%s", exporter->name);
 	return fail(-EPIPE, "%s: the process that serves the network has ended", exporter->name);
