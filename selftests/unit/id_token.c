@@ -130,6 +130,13 @@ static void test_habits(const cjose_jwk_t *key, const cjose_jwk_t *other)
 		CHECK(is_in_group("{'urn:roles': {'x': {'1': 'a.org'}}}", "urn:roles", "x"));
 		CHECK(!is_in_group("{'access': {'roles': ['x']}}", "access", "roles"));
 	}
+	TEST("a pointer in place of too many groups is named as the cause")
+	{
+		CHECK(!is_in_group("{'_claim_names': {'groups': 'src1'}}", "groups", "x"));
+		CHECK(strstr(failure_text(-EACCES), "too many groups"));
+		CHECK(!is_in_group("{}", "groups", "x") &&
+		      strstr(failure_text(-EACCES), "no group"));
+	}
 	TEST("an email address serves as a group only if it is verified")
 	{
 		CHECK(is_in_group("{'email': 'a@b', 'email_verified': true}", "email", "a@b"));
@@ -148,7 +155,7 @@ int main(void)
 		"{'email_verified': 'false'}",
 		"{'groups': {'staff': false}}",
 		"{'aud': []}",
-		"{'aud': ['dfw', 'other']}",
+		"{'aud': ['dfw', 'other'], 'azp': 'other'}",
 		"{'azp': 'other'}",
 		"{'exp': 4000}",
 		"{'exp': null}",
@@ -175,6 +182,7 @@ int main(void)
 	TEST("each claim is checked")
 	{
 		CHECK(logs_in(sign(key, "ES256", "{'aud': ['other', 'dfw'], 'azp': 'dfw'}"), key));
+		CHECK(logs_in(sign(key, "ES256", "{'aud': ['other', 'dfw']}"), key));
 		for (size_t i = 0; i < ARRAY_SIZE(wrong_claims); i++)
 			CHECK(!logs_in(sign(key, "ES256", wrong_claims[i]), key));
 	}

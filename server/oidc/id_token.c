@@ -188,9 +188,8 @@ static bool is_for_client(const json_t *claims, const char *client_id)
 
 	if (!string_list_has(&audiences, client_id))
 		return false;
-	if (audiences.nr == 1 && !authorized_party)
-		return true;
-	return streq(authorized_party, client_id);
+	/* The token comes straight from the provider, as the answer to this client's own request. */
+	return !authorized_party || streq(authorized_party, client_id);
 }
 
 static bool is_in_date(const json_t *claims, int64_t now)
@@ -223,6 +222,13 @@ int id_token_verify(const char *token, const json_t *keys, const struct id_token
 	return 0;
 }
 
+/* Beyond 200 groups, Entra ID sends a pointer to its Graph API in place of the claim. */
+static bool has_groups_overage(const json_t *claims, const char *groups_claim)
+{
+	return json_object_get(json_object_get(claims, "_claim_names"), groups_claim) ||
+	       json_object_get(claims, "hasgroups");
+}
+
 int person_of_claims(const json_t *claims, const char *user_claim, const char *groups_claim,
 		     struct arena *arena, struct oidc_person *person)
 {
@@ -242,6 +248,10 @@ int person_of_claims(const json_t *claims, const char *user_claim, const char *g
 			    user_claim);
 	if (uses_email && (json_is_false(verified) || streq(json_string_value(verified), "false")))
 		return fail(-EACCES, "the provider has not verified your email address");
+	if (!person->groups.nr && has_groups_overage(claims, groups_claim))
+		return fail(-EACCES, "you are in too many groups for the provider to list them "
+				     "(groups overage): "
+				     "see --oidc-groups-claim in dfw-api(8)");
 	if (!person->groups.nr)
 		return fail(-EACCES, "the provider names no group of yours in the claim \"%s\"",
 			    groups_claim);
