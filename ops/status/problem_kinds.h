@@ -178,7 +178,7 @@
 	  "run `dfwctl cluster renew` on one host that has the CA, and remove the folder ca/ on " \
 	  "the other") \
 	X(ETCD, "etcd-down", true, \
-	  "restore etcd's quorum or connectivity, see dfw-etcd(7); the hosts' firewalls admit " \
+	  "remove the cause that is named, see dfw-etcd(7); the hosts' firewalls admit " \
 	  "only a host with a vport of its own: `dfwctl vport add NAME --type host`") \
 	X(NODE_OPEN, "node-open", true, \
 	  "run `dfw-follow proxmox --setup`, or unmask and start Proxmox VE's firewall; if that " \

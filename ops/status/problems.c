@@ -513,7 +513,7 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 			    cluster->clone_of);
 	if (etcd && !etcd->reachable)
 		add_problem(here, PROBLEM_ETCD,
-			    "etcd does not answer, so the policy cannot change: %s", etcd->error);
+			    "etcd is out of service, so the policy cannot change: %s", etcd->error);
 	list_for_each (one, &cluster->forks)
 		add_problem(at, PROBLEM_FORK,
 			    "two hosts have written a policy concurrently; the one by %s on host "

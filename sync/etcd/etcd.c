@@ -108,6 +108,11 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 	char reason[ETCD_ERROR_LEN + 40];
 	struct etcd_error error;
 
+	if (result->status == 404 && etcd_error_parse(result->body, result->nr, &error) < 0) {
+		refuse_answer(etcd, "HTTP status 404, so it has no JSON gateway: set "
+				    "enable-grpc-gateway to true in etcd's configuration");
+		return;
+	}
 	if (etcd_error_parse(result->body, result->nr, &error) < 0) {
 		snprintf(reason, sizeof(reason), "HTTP status %ld: %s", result->status, error.text);
 		refuse_answer(etcd, reason);
@@ -126,7 +131,9 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 	etcd->counters.refused++;
 	if (was_login || error.code == ETCD_DENIED || error.code == ETCD_UNAUTHENTICATED)
 		etcd->counters.denied++;
-	fail_over(etcd, error.text);
+	snprintf(reason, sizeof(reason), "%s%s", error.text,
+		 error.code == ETCD_EXHAUSTED ? "; if it is full, compact it" : "");
+	fail_over(etcd, reason);
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */

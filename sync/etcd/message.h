@@ -48,6 +48,7 @@ struct etcd_answer {
 enum etcd_code {
 	ETCD_INVALID_ARGUMENT = 3,
 	ETCD_DENIED = 7,
+	ETCD_EXHAUSTED = 8,
 	ETCD_UNAUTHENTICATED = 16,
 };
 
