@@ -604,6 +604,8 @@ void read_iptables_text(struct firewall *firewall, const char *file, uint8_t fam
 void read_proxmox_machine(struct firewall *firewall, const char *cluster, const char *machine,
 			  const char *configuration, const char *id);
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root);
+/* Reads only the file's address groups, which the rules of an earlier file may name. */
+void read_openstack_address_groups(struct firewall *firewall, const json_t *root);
 int read_nsx_json(struct firewall *firewall, const char *file, const json_t *root);
 /* Adds the objects of NSX to the policy. Returns whether they hold a rule. */
 bool write_nsx(struct firewall *firewall, struct document *document);

@@ -212,18 +212,39 @@ static void take_openstack_traffic(struct openstack_reader *reader, struct impor
 		take_listed_icmp(reader, rule, v6);
 }
 
+static const char *address_group_key(struct firewall *firewall, const char *id)
+{
+	return import_text(firewall, "address group %s", string_or(id, ""));
+}
+
+static void take_address_group(struct firewall *firewall, struct import_rule *rule, const char *id,
+			       bool out)
+{
+	const struct import_group *group =
+		firewall_group_find(firewall, address_group_key(firewall, id));
+
+	if (!group)
+		rule_unsupported(firewall, rule,
+				 "an address group: also give the answer for /v2.0/address-groups");
+	else if (group->unsupported)
+		rule_unsupported(firewall, rule, group->unsupported);
+	else
+		rule_addresses(firewall, rule, out, group->addresses, false);
+}
+
 static void take_remote(struct openstack_reader *reader, struct import_rule *rule,
 			const json_t *json, bool out)
 {
 	const char *prefix = rule_text_field(json, "remote_ip_prefix", "IP Range");
 	const char *group = rule_text_field(json, "remote_group_id", "Remote Security Group");
+	const json_t *address_group =
+		field(json, "remote_address_group_id", "Remote Address Group");
 	struct firewall *firewall = reader->firewall;
 	struct number_range range;
 	uint8_t family;
 
-	if (field(json, "remote_address_group_id", "Remote Address Group"))
-		rule_unsupported(firewall, rule,
-				 "an address group, whose members are not in the file");
+	if (address_group)
+		take_address_group(firewall, rule, json_string_value(address_group), out);
 	if (group)
 		rule_group(firewall, rule, out, security_group(reader, group), false);
 	if (!group && field(json, "remote_group_id", "Remote Security Group"))
@@ -251,7 +272,8 @@ static const char *missing_field(struct openstack_reader *reader, const json_t *
 					       {"remote_group_id", "Remote Security Group"}};
 	const bool client = !json_object_get(json, "id");
 	const bool remote = field(json, "remote_ip_prefix", "IP Range") ||
-			    field(json, "remote_group_id", "Remote Security Group");
+			    field(json, "remote_group_id", "Remote Security Group") ||
+			    field(json, "remote_address_group_id", "Remote Address Group");
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		if (!json_object_get(json, names[i][client]) &&
@@ -315,6 +337,44 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 	take_openstack_traffic(reader, rule, json, v6);
 }
 
+/* Returns the API's list, or the output of `openstack address group list -f json`, or NULL. */
+static const json_t *address_groups_of(const json_t *root)
+{
+	if (json_object_get(json_array_get(root, 0), "Addresses"))
+		return root;
+	return json_object_get(root, "address_groups");
+}
+
+static void read_address_group(struct firewall *firewall, const json_t *json)
+{
+	const char *key = address_group_key(firewall, rule_text_field(json, "id", "ID"));
+	const json_t *addresses = field(json, "addresses", "Addresses");
+	struct import_group *group;
+	json_t *address;
+	size_t i;
+
+	if (firewall_group_find(firewall, key))
+		return;
+	group = firewall_group_add(firewall, key, key);
+	if (!json_is_array(addresses))
+		group->unsupported = "an address group without its addresses";
+	json_array_foreach (addresses, i, address)
+		if (!addresses_add(&firewall->arena, group->addresses,
+				   string_or(json_string_value(address), "")))
+			group->unsupported = "an address group with an invalid address";
+	ranges_tidy(&group->addresses[0]);
+	ranges_tidy(&group->addresses[1]);
+}
+
+void read_openstack_address_groups(struct firewall *firewall, const json_t *root)
+{
+	json_t *group;
+	size_t i;
+
+	json_array_foreach (address_groups_of(root), i, group)
+		read_address_group(firewall, group);
+}
+
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root)
 {
 	struct openstack_reader reader = {.firewall = firewall, .file = file};
@@ -323,6 +383,9 @@ int read_openstack_json(struct firewall *firewall, const char *file, const json_
 	json_t *group, *rule;
 
 	reader.groups = json_object_get(root, "security_groups");
+	read_openstack_address_groups(firewall, root);
+	if (address_groups_of(root) && !rules && !reader.groups)
+		return 0;
 	if (!json_is_array(root) && !rules && !reader.groups)
 		return fail(-EINVAL,
 			    "%s: this is neither the output of `openstack security group rule list "

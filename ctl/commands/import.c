@@ -104,22 +104,36 @@ static int read_earlier(struct firewall *firewall, const char *file)
 	return 0;
 }
 
-static int read_import_file(struct firewall *firewall, const struct import_format *format,
-			    const char *file)
+static int load_json_file(struct firewall *firewall, const char *file, const json_t **root)
 {
 	_cleanup_free_ char *text = NULL;
-	_cleanup_json_ json_t *root = NULL;
 	json_error_t error;
 	size_t nr;
 
-	if (format->read)
-		return format->read(firewall, file);
 	if (import_read(file, IMPORT_MAX_BYTES, &text, &nr) < 0)
 		return -EINVAL;
-	root = json_loadb(text, nr, JSON_REJECT_DUPLICATES, &error);
-	if (root)
-		return format->read_json(firewall, file, root);
-	return fail(-EINVAL, "%s:%d:%d: %s", file, error.line, error.column, error.text);
+	*root = arena_take_json(&firewall->arena,
+				json_loadb(text, nr, JSON_REJECT_DUPLICATES, &error));
+	if (!*root)
+		return fail(-EINVAL, "%s:%d:%d: %s", file, error.line, error.column, error.text);
+	return 0;
+}
+
+static int read_json_files(struct firewall *firewall, const struct import_format *format,
+			   const char *const *files, size_t nr)
+{
+	const json_t **roots = arena_new(&firewall->arena, const json_t *, nr);
+
+	for (size_t n = 0; n < nr; n++) {
+		if (load_json_file(firewall, files[n], &roots[n]) < 0)
+			return -EINVAL;
+		if (format->read_json == read_openstack_json)
+			read_openstack_address_groups(firewall, roots[n]);
+	}
+	for (size_t n = 0; n < nr; n++)
+		if (format->read_json(firewall, files[n], roots[n]) < 0)
+			return -EINVAL;
+	return 0;
 }
 
 static int read_files(struct firewall *firewall, const struct invocation *call)
@@ -145,10 +159,13 @@ static int read_files(struct firewall *firewall, const struct invocation *call)
 	if (interfaces_declare(firewall, interfaces, nr) < 0 ||
 	    (given(call, "--add-to") && read_earlier(firewall, given_value(call, "--add-to")) < 0))
 		return -EINVAL;
-	if (!format->read && !format->read_json)
+	if (format->read_json)
+		return read_json_files(firewall, format, call->arguments + 1,
+				       call->nr_arguments - 1);
+	if (!format->read)
 		return read_iptables(firewall, call->arguments + 1, call->nr_arguments - 1);
 	for (size_t n = 1; n < call->nr_arguments; n++)
-		if (read_import_file(firewall, format, call->arguments[n]) < 0)
+		if (format->read(firewall, call->arguments[n]) < 0)
 			return -EINVAL;
 	return 0;
 }
@@ -454,7 +471,8 @@ const struct command import_command = {
 		"once. ufw: the folder /etc/ufw. proxmox: the folder /etc/pve; the policy uses "
 		"the vports that the hook for Proxmox VE makes. openstack: the network API's "
 		"answer for /v2.0/security-groups, or the output of "
-		"`openstack security group rule list --long -f json`; vports need a tag with "
+		"`openstack security group rule list --long -f json`, and the list of "
+		"/v2.0/address-groups if rules name any; vports need a tag with "
 		"the name of their security group. nsx: answers of NSX's Policy API with the "
 		"security policies, groups and services, such as that for "
 		"/policy/api/v1/infra?filter=Type-, and all pages of the lists of VMs and of their "

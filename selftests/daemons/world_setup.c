@@ -175,6 +175,18 @@ static void test_import(void)
 		CHECK(fails("import openstack " DUMP, 2, "rules.v4:1:1"));
 		CHECK(fails("import pf " DUMP, 2, "is not a format"));
 	}
+	TEST("a rule of OpenStack gets its address group from a later file")
+	{
+		CHECK(writes(DUMP, "{\"security_groups\": [{\"id\": \"g\", \"stateful\": true,"
+				   "\"security_group_rules\": [{\"id\": \"r\", \"direction\": "
+				   "\"ingress\", \"ethertype\": \"IPv4\", "
+				   "\"remote_address_group_id\": \"a\"}]}]}"));
+		CHECK(writes(DUMP ".2", "[{\"ID\": \"a\", \"Addresses\": [\"192.0.2.0/24\", "
+				       "\"2001:db8::/32\", \"10.0.0.1/32\"]}]"));
+		CHECK(shows("import openstack " DUMP " " DUMP ".2",
+			    "allow in from 10.0.0.1, 192.0.2.0/24"));
+		CHECK(!strstr(printed, "2001:db8") && dumps(ACCEPT("80")));
+	}
 	TEST("an output that is a pipe stays one: a policy goes into it, and a secret does not")
 	{
 		_cleanup_arena_ struct arena texts = {};
