@@ -215,11 +215,20 @@ static int http_status_of_login(int r)
 	return 503;
 }
 
-/* Chooses the per-user queue that limits concurrent calls of this operation. Operators are exempt.
- * `row` is NULL for an unknown operation. */
+/* Tools such as OpenTofu send more of these at once than dfwd queues for one user. */
+static bool is_edit_of_policy(const struct operation *row)
+{
+	return row == OPERATION(policy_edit) || row == OPERATION(rule_add) ||
+	       row == OPERATION(rule_del) || row == OPERATION(policy_diff);
+}
+
+/* Chooses the per-user queue that limits concurrent calls of this operation. An operator's other
+ * calls, such as a block or a rollback, never wait. `row` is NULL for an unknown operation. */
 static enum turn turn_of(const struct api_user *user, const struct operation *row)
 {
-	if (!row || user->role == USER_OPERATOR || row == OPERATION(watch))
+	if (!row || row == OPERATION(watch))
+		return NO_TURN;
+	if (user->role == USER_OPERATOR && !is_edit_of_policy(row))
 		return NO_TURN;
 	if (row->writes || row == OPERATION(policy_diff))
 		return WRITE_TURN;

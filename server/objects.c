@@ -7,12 +7,12 @@
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/vport.h"
-#include "policy/edit/draft.h"
+#include "server/rule_lists.h"
 
 #define MAX_CHANGES 1000
 #define AWAIT_TRIES 100
 #define AWAIT_MS    50
-#define MAX_RACES   50 /* attempts at a write that conflicts with concurrent ones */
+#define MAX_RACES   1000 /* attempts at a write; each that fails has lost to another write */
 
 /* A function here that returns false has already sent an error response. */
 
@@ -555,6 +555,19 @@ static int explained(const struct policy_draft *draft, int r)
 	return 0;
 }
 
+static int change_rule_list(struct policy_draft *draft, const struct api_change *change)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const json_t *present = rule_list_object(&arena, draft, change->name);
+	const int r = etag_check(change->if_match, present);
+
+	if (r < 0)
+		return r;
+	if (!present)
+		return fail(-ENOENT, "the tier \"%s\" does not exist", change->name);
+	return rule_list_put(draft, change->name, change->object);
+}
+
 /* Applies one change to the draft. `pointer` locates its object in the request body (RFC 6901), for
  * error messages. Returns 0 or fail(). */
 static int make_change(struct api_write *write, struct policy_draft *draft,
@@ -567,6 +580,8 @@ static int make_change(struct api_write *write, struct policy_draft *draft,
 	struct draft_object object = {};
 	int r;
 
+	if (change->kind == OBJECT_RULE_LIST)
+		return change_rule_list(draft, change);
 	if (change->object || !change->name) {
 		r = decode_object(&arena, change, &object);
 		if (r < 0)
@@ -787,6 +802,10 @@ static bool find_object(const struct api_request *request, struct arena *arena, 
 	}
 	if (!open_active(request, &draft))
 		return false;
+	if (request->kind == OBJECT_RULE_LIST) {
+		*object = rule_list_object(arena, &draft, request->name);
+		return true;
+	}
 	r = draft_find(&draft, kinds[request->kind].syntax, request->name, &entry);
 	if (r < 0)
 		return answer_errno(request->http, explained(&draft, r), NULL);

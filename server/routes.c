@@ -4,6 +4,7 @@
 #include "server/calls.h"
 #include "server/files.h"
 #include "server/objects.h"
+#include "server/rule_lists.h"
 #include "server/route.h"
 #include "server/routes.h"
 #include "server/shapes.h"
@@ -67,6 +68,8 @@ static const struct api_route api_routes[] = {
 	OBJECT_ROUTES(rule, "Rule", ordered_write_query, OBJECT_RULE),
 	ITEM_ROUTES("/rules/{tier}/{name}", "rule-of-tier", rule, "Rule", ordered_write_query,
 		    OBJECT_RULE),
+	ITEM_ROUTES("/rule-lists/{name}", "rule-list", tier_rules, "RuleList", policy_write_query,
+		    OBJECT_RULE_LIST),
 	OBJECT_ROUTES(group, "Group", policy_write_query, OBJECT_GROUP),
 	OBJECT_ROUTES(service, "Service", policy_write_query, OBJECT_SERVICE),
 	OBJECT_ROUTES(tier, "Tier", ordered_write_query, OBJECT_TIER),

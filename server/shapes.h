@@ -21,6 +21,7 @@ enum object_kind {
 	OBJECT_VPORT,
 	OBJECT_MACHINE,
 	OBJECT_VM,
+	OBJECT_RULE_LIST,
 };
 
 /* ---- Queries --------------------------------------------------------------------------------- */

@@ -1,5 +1,5 @@
 # SPDX-License-Identifier: GPL-2.0
-# A group, a tier with a rule, a vport and the settings of VMs, by the generic REST provider.
+# A group, a tier with its rules, a vport and the settings of VMs, by the generic REST provider.
 # See README.md.
 
 terraform {
@@ -38,14 +38,20 @@ resource "restapi_object" "shop" {
   data = jsonencode({ name = "shop" })
 }
 
-# A rule's path has its tier. The references give the order of creation and removal.
-resource "restapi_object" "web_in" {
-  path        = "/rules/${restapi_object.shop.id}"
-  create_path = "/rules"
+# All rules of the tier, in their order. The references give the order of creation and removal.
+resource "restapi_object" "shop_rules" {
+  path          = "/rule-lists"
+  create_method = "PUT"
+  create_path   = "/rule-lists/{id}"
   data = jsonencode({
-    name = "web-in"
-    tier = restapi_object.shop.id
-    text = "allow in from ${restapi_object.office.id} to tag app=web service https"
+    name = restapi_object.shop.id
+    rules = [
+      { name = "no-guests", text = "drop in from 10.20.9.0/24" },
+      {
+        name = "web-in"
+        text = "allow in from ${restapi_object.office.id} to tag app=web service https"
+      },
+    ]
   })
 }
 

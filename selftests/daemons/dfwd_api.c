@@ -821,6 +821,10 @@ int main(void)
 	{
 		tell("operations");
 	}
+	TEST("the rules of a tier are read and replaced in their order")
+	{
+		tell("rule_lists");
+	}
 	test_description();
 	test_races();
 	test_stream();

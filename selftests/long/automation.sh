@@ -185,11 +185,29 @@ drifts() {
         tofu apply -auto-approve && plans 0 && runs a vport show web1 &&
         not grep -q monitor "$TMP/out"
 }
-# The provider 3.0.0 fails on the 404 of a deleted object, see contrib/opentofu/README.md.
-recreates() {
-    runs a rule del web-in && not tofu plan -detailed-exitcode && says "restapi_object.web_in" &&
-        tofu state rm restapi_object.web_in && plans 2 && says "1 to add" &&
-        tofu apply -auto-approve && plans 0
+has_order() {
+    runs a policy show && [[ $(grep -Eo '[a-z-]+: ' "$TMP/out" | xargs) == "$*" ]] ||
+        because "$(cat "$TMP/out")"
+}
+keeps_order() {
+    sed -i '/name = "no-guests"/a { name = "later", text = "drop in from 10.20.8.0/24" },' \
+        "$TMP/tofu/main.tf" && plans 2 && tofu apply -auto-approve && plans 0 &&
+        has_order no-guests: later: web-in: && runs a policy show &&
+        sed '/no-guests:/{h;d}; /later:/G' "$TMP/out" >"$TMP/by-hand" &&
+        apply_on a --wait 60 <"$TMP/by-hand" && has_order later: no-guests: web-in: && plans 2 &&
+        runs a rule del web-in && tofu apply -auto-approve && plans 0 &&
+        has_order no-guests: later: web-in:
+}
+in_parallel() {
+    cat >"$TMP/tofu/many.tf" <<'END'
+resource "restapi_object" "many" {
+  count = 40
+  path  = "/groups"
+  data  = jsonencode({ name = "g${count.index}", members = ["198.18.0.${count.index}"] })
+}
+END
+    tofu apply -auto-approve -parallelism=20
+    says "40 added" && rm "$TMP/tofu/many.tf" && { tofu apply -auto-approve; says "40 destroyed"; }
 }
 manages_vm() {
     local -x TF_VAR_vms='{ pair = { tags = { app = "db" }, learning = "on" } }'
@@ -209,7 +227,8 @@ destroys() {
 if [[ -x $FETCHED/bin/tofu ]]; then
     must "OpenTofu creates a group, a tier, a rule and a vport; the next plan is empty" creates
     it "changes by hand show in the plan, also a field that the file leaves out" drifts
-    it "a rule that is deleted by hand fails the plan, and comes back after state rm" recreates
+    it "a later rule gets its place, and another order shows in the plan" keeps_order
+    it "parallel writes wait their turn" in_parallel
     it "a VM's settings reach all its NICs, are repaired, and are handed back" manages_vm
     it "destroy removes all, and the audit log names the user" destroys
 else
