@@ -34,7 +34,8 @@ same() {
 it "they have the files of the Debian packages" same
 documents() {
     local name
-    for name in CHANGELOG.md SECURITY.md index.md how-to/upgrade.md; do
+    for name in CHANGELOG.md SECURITY.md docs/index.md docs/how-to/upgrade.md \
+        contrib/ansible/plugins/modules/vport.py contrib/pipeline/gitlab-ci.yml; do
         [[ $(rpm -qpl "$BUILD"/rpm/dfw-doc-*.rpm) == *"/$name"* &&
             $(dpkg-deb -c "$BUILD"/deb/dfw-doc_*.deb) == *"/$name"* ]] ||
             because "$name is missing" || return 1
