@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "common/base/file.h"
+#include "common/base/text_file.h"
 #include "common/base/log.h"
 #include "common/base/utf8.h"
 #include "common/base/util.h"
@@ -345,12 +346,13 @@ int interfaces_declare(struct firewall *firewall, const char *const *values, siz
 int import_read(const char *file, size_t longest, char **text, size_t *bytes)
 {
 	const int r = file_read_input(file, longest, text, bytes);
-	size_t line;
 
+	if (r == -EFBIG)
+		return fail(-EINVAL, "%s: the file is larger than %zu KiB", file, longest >> 10);
 	if (r < 0)
 		return fail(-EINVAL, "%s: %s", file, strerror(-r));
-	line = file_nul_line(*text, *bytes);
-	if (!line)
-		return 0;
-	return fail(-EINVAL, "%s:%zu: this is not a text: it has a NUL", file, line);
+	if (text_check_plain(file, *text, *bytes) < 0)
+		return -EINVAL;
+	*bytes = text_tidy(*text, *bytes);
+	return 0;
 }

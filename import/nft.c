@@ -3,6 +3,7 @@
  * is given as text. */
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/base/json.h"
 #include "common/base/log.h"
@@ -1221,8 +1222,9 @@ static void find_devices(struct firewall *firewall, char *text)
  * host's rules stay untouched. */
 static int list_in_sandbox(struct firewall *firewall, FILE *out, void *data)
 {
-	const struct load_step list = {"nft -f \"$1\" && exec nft -j list ruleset", data, NULL};
+	struct load_step list = *(const struct load_step *)data;
 
+	list.command = import_text(firewall, "%s && exec nft -j list ruleset", list.command);
 	for (size_t i = 0; i < firewall->devices.nr; i++)
 		import_netns_device(firewall->devices.items[i], false);
 	return import_netns_run_step(&list, fileno(out));
@@ -1246,10 +1248,23 @@ static const char *chains_first(struct firewall *firewall, const json_t *root)
 	return arena_strdup(&firewall->arena, text);
 }
 
+/* nft knows neither CRLF nor a byte order mark, so it gets such a file as import_read() gave it. */
+static struct load_step text_loader(struct firewall *firewall, const char *file, const char *text)
+{
+	struct stat saved;
+
+	if (stat(file, &saved) == 0 && (size_t)saved.st_size == strlen(text))
+		return (struct load_step){"nft -f \"$1\"", file, NULL};
+	return (struct load_step){"nft -I \"$(dirname \"$1\")\" -f /dev/stdin", file,
+				  arena_strdup(&firewall->arena, text)};
+}
+
 int read_nft(struct firewall *firewall, const char *file)
 {
 	_cleanup_free_ char *text = NULL;
 	_cleanup_json_ json_t *root = NULL;
+	struct load_step load;
+	json_error_t error;
 	size_t nr;
 	bool json;
 
@@ -1261,22 +1276,23 @@ int read_nft(struct firewall *firewall, const char *file)
 			-EINVAL,
 			"the standard input can be JSON only, as `nft -j list ruleset` writes it");
 	if (json) {
-		root = json_loads(text, 0, NULL);
+		root = json_loads(text, 0, &error);
 		if (!root)
-			return fail(-EINVAL, "%s: this is not valid JSON", file);
+			return fail(-EINVAL, "%s:%d: this is not valid JSON: %s", file, error.line,
+				    error.text);
 		*list_push(&firewall->arena, &firewall->loads) = (struct load_step){
 			"nft -j -f /dev/stdin", NULL, chains_first(firewall, root)};
 		return read_nft_json(firewall, file, root, false);
 	}
 	find_devices(firewall, text);
-	root = import_netns_json(firewall, list_in_sandbox, (void *)file, NULL);
+	load = text_loader(firewall, file, text);
+	root = import_netns_json(firewall, list_in_sandbox, &load, NULL);
 	if (!root)
 		return fail(-EINVAL,
 			    "%s: nft (which reads texts for dfwctl) did not accept it; the output "
 			    "of `nft -j list ruleset` can be imported without nft",
 			    file);
-	*list_push(&firewall->arena, &firewall->loads) =
-		(struct load_step){"nft -f \"$1\"", file, NULL};
+	*list_push(&firewall->arena, &firewall->loads) = load;
 	if (strstr(text, "dormant") && !strstr(chains_first(firewall, root), "\"dormant\""))
 		diagnose(firewall, RANK_NARROWER, file,
 			 "if a table is dormant, it counts all the same: this nft does not list "

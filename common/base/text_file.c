@@ -34,6 +34,29 @@ size_t text_line_bytes(const char *text, const char *end)
 	return (size_t)(MIN(at + 1, end) - text);
 }
 
+void text_end_lines(char *text, size_t bytes)
+{
+	const char *end = text + bytes;
+
+	while (text < end) {
+		text += text_line_bytes(text, end);
+		if (text[-1] == '\r')
+			text[-1] = '\n';
+	}
+}
+
+size_t text_tidy(char *text, size_t bytes)
+{
+	size_t kept = 0;
+
+	text_end_lines(text, bytes);
+	for (size_t i = text_mark_bytes(text); i < bytes; i++)
+		if (text[i] != '\r')
+			text[kept++] = text[i];
+	text[kept] = '\0';
+	return kept;
+}
+
 int text_check_plain(const char *file, const char *text, size_t bytes)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(other_forms); i++)

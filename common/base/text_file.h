@@ -11,6 +11,11 @@ size_t text_mark_bytes(const char *text);
 /* Returns the length of the first line with its end, which is LF, CRLF or CR. */
 size_t text_line_bytes(const char *text, const char *end);
 
+/* Turns each CR that ends a line by itself into LF. Otherwise a comment would hide the next line. */
+void text_end_lines(char *text, size_t bytes);
+/* Also removes a byte order mark, and the CR of CRLF. Returns the new length. */
+size_t text_tidy(char *text, size_t bytes);
+
 /* These return 0, or -EINVAL by fail() with the cause. `file` is for the message. */
 
 /* Refuses UTF-16, a workbook, a compressed file, and whatever else has a NUL. */

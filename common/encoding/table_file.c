@@ -234,6 +234,8 @@ int table_file_read(struct arena *arena, const char *file, const char *text, siz
 	*rows = (struct table_rows){};
 	if (text_check_utf8(file, text, bytes) < 0)
 		return -EINVAL;
+	if (!first)
+		return fail(-EINVAL, "%s: the file is empty", file);
 	if (first != '[' && first != '{')
 		return read_csv_table(&reader, key_column);
 	skip_any_of(&reader, " \t\r\n");

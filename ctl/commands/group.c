@@ -159,6 +159,9 @@ static enum exit_status collect_members(const struct invocation *call, size_t n,
 
 	for (size_t i = n; i < call->nr_arguments && status == EXIT_DONE; i++)
 		add_given_member(list, call->arguments[i]);
+	if (status == EXIT_DONE && list->nr == 0 && file)
+		return input_error("%s: no address is given: the file has none%s", file,
+				   given(call, "--where") ? " that --where selects" : "");
 	if (status == EXIT_DONE && list->nr == 0)
 		return input_error("%s: no address is given; see `dfwctl %s --help`",
 				   call->command->name, call->command->name);

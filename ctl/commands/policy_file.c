@@ -8,6 +8,7 @@
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"
 #include "common/base/file.h"
+#include "common/base/text_file.h"
 #include "ctl/commands/policy.h"
 #include "policy/followed.h"
 
@@ -53,6 +54,7 @@ static int read_policy_file(void *data, const char *from, const char *name, char
 	}
 	if (r < 0)
 		return r;
+	text_end_lines(read, *bytes);
 	if (!bundle_text(reading->bundle, path))
 		*list_push(reading->arena, &reading->bundle->files) =
 			(struct bundle_file){arena_strdup(reading->arena, path),

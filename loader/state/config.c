@@ -11,6 +11,7 @@
 #include "loader/state/config.h"
 #include "libdfw/model/vports/tag_syntax.h"
 #include "common/base/file.h"
+#include "common/base/text_file.h"
 #include "common/base/json.h"
 #include "loader/kernel/nft.h"
 #include "common/base/log.h"
@@ -472,8 +473,9 @@ static void read_config_line(struct config_reader *reader, char *line)
 
 static int read_config_lines(struct config_reader *reader, char *text, size_t bytes)
 {
-	if (memchr(text, '\0', bytes))
-		return fail(-EINVAL, "%s: holds a NUL byte: not a configuration", reader->path);
+	if (text_check_plain(reader->path, text, bytes) < 0)
+		return -EINVAL;
+	text_tidy(text, bytes);
 	while (text)
 		read_config_line(reader, strsep(&text, "\n"));
 	if (reader->failed)

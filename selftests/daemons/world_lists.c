@@ -460,6 +460,15 @@ static void test_untidy_input(void)
 		CHECK(writes(LIST_FILE, "vm3 --tag 'a=b --profile strict\n"));
 		CHECK(fails("vport apply " LIST_FILE, 2, "not closed*list:1:"));
 	}
+	TEST("nor does a comment that ends with CR; and an empty file of vports is refused")
+	{
+		CHECK(writes(LIST_FILE, "\xef\xbb\xbf# VMs\rvm7 --mac 02:00:00:00:99:07\r"));
+		CHECK(shows("vport apply --dry-run " LIST_FILE, "+ vm7"));
+		CHECK(writes(LIST_FILE, "default drop # all\rfrom"));
+		CHECK(fails("policy check " LIST_FILE, 2, "list:2:"));
+		CHECK(writes(LIST_FILE, "\r\n"));
+		CHECK(fails("vport apply --prune " LIST_FILE, 2, "the file is empty"));
+	}
 }
 
 /* ---- Trace, diff, assertions and the report -------------------------------------------------- */

@@ -28,6 +28,13 @@ begins() {
     until_true 30 scrape || because "$(cat "$TMP/export" "$TMP/curl")"
 }
 must "metrics are served" begins
+# A stopped worker stands for one that a busy machine has not scheduled yet.
+frees_port() {
+    kill -STOP "$(xargs <"/proc/$READER/task/$READER/children")" && kill "$READER" || return 1
+    wait "$READER"
+    not tcp_listens "$HOST" "${AT##*:}" && begins
+}
+must "an exporter that has ended has freed its port" frees_port
 
 # value DIRECTION REASON: as dfwctl reports it
 value() {

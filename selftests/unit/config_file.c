@@ -88,6 +88,7 @@ static void test_values(void)
 			    "management = 10.0.0.0/8\n[daemon]\nmanagement = ::1"));
 		CHECK(config.clsact && config.rate_limits == RATE_LIMITS_OFF);
 		CHECK(has_json(config.management, "[\"10.0.0.0/8\",\"::1\"]"));
+		CHECK(reads("\xef\xbb\xbf# a\r[daemon]\rhook = clsact\r") && config.clsact);
 		CHECK(reads("[daemon]\nhook = auto\nrate-limits = on\n"));
 		CHECK(!config.clsact && config.rate_limits == RATE_LIMITS_ON);
 	}

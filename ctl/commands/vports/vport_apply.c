@@ -4,6 +4,7 @@
 #include "ctl/cli/input.h"
 #include "common/base/file.h"
 #include "common/base/json.h"
+#include "common/base/text_file.h"
 #include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
 
@@ -102,12 +103,19 @@ enum exit_status vports_read_file(const char *file, json_t **vports)
 	_cleanup_free_ char *text = NULL;
 	size_t bytes;
 	enum exit_status status = input_read(file, FILE_MAX_BYTES, &text, &bytes);
+	int r;
 
 	if (status != EXIT_DONE)
 		return status;
-	if (file_nul_line(text, bytes))
-		return input_error("%s:%zu: this is not a text: it has a NUL", file,
-				   file_nul_line(text, bytes));
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
+	r = text_check_plain(file, text, bytes);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		return input_error("%s", failure_text(r));
+	bytes = text_tidy(text, bytes);
+	/* A failed export leaves such a file, and --prune would delete all vports. */
+	if (!text[strspn(text, " \t\n")])
+		return input_error("%s: the file is empty; for no vports, write []", file);
 	if (text[strspn(text, " \t\r\n")] == '[')
 		return read_json(file, text, bytes, vports);
 	*vports = must_have(json_array());
