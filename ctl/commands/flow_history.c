@@ -2,6 +2,7 @@
 /* Prints rows of the flow log: the command `flow history`, and the past traffic of a dry run. */
 #include <time.h>
 
+#include "ctl/cli/probe_rows.h"
 #include "libdfw/model/policy/bundle.h"
 #include "ops/flows/flow_log.h"
 #include "ctl/cli/client.h"
@@ -97,8 +98,15 @@ static enum exit_status print_blocked_rows(const struct invocation *call,
 		NUMBERS("FLOWS"), COLUMN("LAST"), COLUMN("THEN"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	struct probe_rows probes = {};
+	enum exit_status status;
 
 	list_for_each (row, rows) {
+		const struct traffic_path *path = &row->path;
+
+		if (!row->answered &&
+		    !probe_rows_admit(&probes, path->from.name, path->to.name, path->proto))
+			continue;
 		add_path_cells(table, row);
 		quantity_cell(table, row->flows);
 		add_time_cell(table, row->last);
@@ -108,7 +116,9 @@ static enum exit_status print_blocked_rows(const struct invocation *call,
 		else
 			text_cell(table, "?");
 	}
-	return finish_table(table);
+	status = finish_table(table);
+	probe_rows_finish(&probes);
+	return status;
 }
 
 enum exit_status print_past_traffic(const struct invocation *call, const struct past_traffic *past)

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands `policy diff`, `policy apply --dry-run`, `policy lint` and `stage report`. */
+#include "ctl/cli/probe_rows.h"
 #include "libdfw/model/reasons.h"
 #include "ops/policy/drift.h"
 #include "ops/policy/readiness.h"
@@ -102,6 +103,8 @@ static enum exit_status print_endings(const struct invocation *call, const struc
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
 	const char *where = answer_was_incomplete() ? " on the hosts that answered" : "";
 	const long long nr = (long long)all->ends;
+	struct probe_rows probes = {};
+	enum exit_status status;
 
 	if (!nr) {
 		printf("\nno active flow would end%s\n", where);
@@ -111,9 +114,16 @@ static enum exit_status print_endings(const struct invocation *call, const struc
 	if (all->ends > all->flows.nr)
 		printf(", among them");
 	puts(":");
-	list_for_each (ending, &all->flows)
-		add_ending_row(table, ending);
-	return finish_table(table);
+	list_for_each (ending, &all->flows) {
+		const struct flow_tuple *tuple = &ending->flow.tuple;
+
+		if (ending->flow.packets.reply ||
+		    probe_rows_admit(&probes, tuple->src, tuple->dst, tuple->proto))
+			add_ending_row(table, ending);
+	}
+	status = finish_table(table);
+	probe_rows_finish(&probes);
+	return status;
 }
 
 /* ---- policy diff ----------------------------------------------------------------------------- */
@@ -480,10 +490,17 @@ static enum exit_status print_denied_flows(const struct invocation *call,
 		COLUMN("AT THE RECEIVER"),
 	};
 	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	struct probe_rows probes = {};
+	enum exit_status status;
 
 	puts("\nThe other end denies this traffic; `dfwctl policy suggest --missing` allows or "
 	     "dismisses it:");
 	list_for_each (flow, flows) {
+		const struct traffic_path *path = &flow->path;
+
+		if (flow->scan &&
+		    !probe_rows_admit(&probes, path->from.name, path->to.name, path->proto))
+			continue;
 		text_cell(table, flow->path.from.name);
 		text_cell(table, flow->path.to.name);
 		if (flow->path.dport)
@@ -493,7 +510,9 @@ static enum exit_status print_denied_flows(const struct invocation *call,
 		text_cell(table, string_or(flow->sender_rule, ""));
 		text_cell(table, string_or(flow->receiver_rule, ""));
 	}
-	return finish_table(table);
+	status = finish_table(table);
+	probe_rows_finish(&probes);
+	return status;
 }
 
 static void print_unseen_starts(const struct application_list *applications)

@@ -81,6 +81,20 @@ static void test_previews(void)
 		CHECK(shows("-j vport set vm3 --mode enforce --dry-run",
 			    "{'applications':[{'state':'ready'}],'past':[{'dport':999}]}"));
 	}
+	TEST("a port scan takes a few lines of it, and hides no real connection")
+	{
+		size_t nr_lines = 0;
+
+		on_host_of(2);
+		for (uint16_t port = 3000; port < 3100; port++)
+			datagram(&(struct conversation){.vm = 2, .peer = 21, .vm_port = port}, true,
+				 1);
+		on(0);
+		CHECK(shows("vport readiness", "95 more unanswered*tcp 1433"));
+		for (const char *at = printed; (at = strchr(at, '\n')); at++)
+			nr_lines++;
+		CHECK(nr_lines < 40);
+	}
 }
 
 static void test_commit_confirm(void)
