@@ -5,6 +5,22 @@
 
 #define REVISIONS_PER_PART 10
 
+/* A tool such as OpenTofu writes hundreds of generations in one run. The one before a run has stood
+ * longer than those within it, or is another user's. So this selects the operators' latest ?3
+ * generations for each of several durations, in seconds. */
+#define BEFORE_RUNS                                                                       \
+	"(WITH written AS (SELECT generation, json_extract(description, '$.who') AS who," \
+	"  86400 * julianday(json_extract(description, '$.applied_at')) AS time"          \
+	"  FROM revisions WHERE json_valid(description)"                                  \
+	"  AND json_extract(description, '$.by_editor') IS NOT 1),"                       \
+	" stood AS (SELECT generation, CASE WHEN who IS lead(who) OVER later"             \
+	"  THEN lead(time) OVER later - time ELSE 600 END AS seconds"                     \
+	"  FROM written WINDOW later AS (ORDER BY generation)),"                          \
+	" aged AS (SELECT generation, row_number() OVER (PARTITION BY seconds >= 10,"     \
+	"  seconds >= 60, seconds >= 600 ORDER BY generation DESC) AS age"                \
+	"  FROM stood WHERE seconds > 1.5)"                                               \
+	" SELECT generation FROM aged WHERE age <= ?3)"
+
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 int saved_generations_read(struct db *db, struct saved_generations *generations)
@@ -232,7 +248,7 @@ static void delete_old_revisions(struct db *db)
 	       "  FROM origins)"
 	       " DELETE FROM revisions WHERE state = ?1 AND generation NOT IN"
 	       " (SELECT generation FROM revisions ORDER BY generation DESC LIMIT ?2)"
-	       " AND generation NOT IN"
+	       " AND generation NOT IN " BEFORE_RUNS " AND generation NOT IN"
 	       " (SELECT generation FROM ranked WHERE age <= ?3"
 	       "  ORDER BY by_editor, age, generation DESC LIMIT ?2)",
 	       DB_INT(REVISION_INACTIVE), DB_INT(POLICY_REVISIONS_KEPT), DB_INT(REVISIONS_PER_PART),

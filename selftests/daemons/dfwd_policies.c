@@ -4,6 +4,7 @@
 
 #include "libdfw/control/control.h"
 #include "ops/flows/naming.h"
+#include "ops/policy/revisions.h"
 #include "selftests/daemons/dfwd_ctl.h"
 #include "libdfw/pins/view.h"
 
@@ -565,14 +566,22 @@ static void test_wrap(void)
 
 static void test_generations(void)
 {
-	TEST("the history keeps the newest generations, and a rollback goes back through them")
+	TEST("the history keeps the newest generations for rollbacks, and the one before a run")
 	{
+		char command[2][32];
+		unsigned int before = 0;
+
+		CHECK(does("rule add old: allow in service tcp 999"));
+		CHECK(revisions_active(host->instance, &before) == 0);
+		poll(NULL, 0, 3000);
 		for (int port = 1; port < POLICY_REVISIONS_KEPT + 4; port++) {
 			_cleanup_free_ char *text = host_text("r: allow in service tcp %d\n", port);
 
 			CHECK(applies(text));
 		}
-		CHECK(fails("policy show 1", 2, ""));
+		snprintf(command[0], sizeof(command[0]), "policy show %u", before);
+		snprintf(command[1], sizeof(command[1]), "policy show %u", before + 2);
+		CHECK(shows(command[0], "tcp 999") && fails(command[1], 2, ""));
 		for (uint16_t port = POLICY_REVISIONS_KEPT + 2; port > POLICY_REVISIONS_KEPT;
 		     port--)
 			CHECK(does("policy rollback") && reaches(20, 1, port) &&

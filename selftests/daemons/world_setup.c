@@ -182,7 +182,7 @@ static void test_import(void)
 				   "\"ingress\", \"ethertype\": \"IPv4\", "
 				   "\"remote_address_group_id\": \"a\"}]}]}"));
 		CHECK(writes(DUMP ".2", "[{\"ID\": \"a\", \"Addresses\": [\"192.0.2.0/24\", "
-				       "\"2001:db8::/32\", \"10.0.0.1/32\"]}]"));
+					"\"2001:db8::/32\", \"10.0.0.1/32\"]}]"));
 		CHECK(shows("import openstack " DUMP " " DUMP ".2",
 			    "allow in from 10.0.0.1, 192.0.2.0/24"));
 		CHECK(!strstr(printed, "2001:db8") && dumps(ACCEPT("80")));
