@@ -256,7 +256,8 @@ uninstall: ## remove the installed files
 # tools/deps.sh installs them, without a C++ compiler. xz's usual level would take most of the time.
 DEB := $(B)/deb
 deb: all ## make Debian packages in build/deb
-	@rm -rf $(DEB) && mkdir -p $(DEB)/dfw && cp -r packaging/debian *.md contrib docs $(DEB)/dfw/
+	@rm -rf $(DEB) && mkdir -p $(DEB)/dfw
+	@cp -r packaging/debian *.md contrib docs $(DEB)/dfw/
 	$(call say,DEB,$(DEB))
 	$(Q)cd $(DEB)/dfw && env -u MAKEFLAGS -u MAKELEVEL TREE=$(CURDIR) \
 		DEB_BUILD_OPTIONS=noautodbgsym DPKG_DEB_COMPRESSOR_LEVEL=1 \

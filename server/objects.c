@@ -559,7 +559,7 @@ static int change_rule_list(struct policy_draft *draft, const struct api_change 
 {
 	_cleanup_arena_ struct arena arena = {};
 	const json_t *present = rule_list_object(&arena, draft, change->name);
-	const int r = etag_check(change->if_match, present);
+	const int r = check_conditions(change, change->name, present);
 
 	if (r < 0)
 		return r;

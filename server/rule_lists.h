@@ -21,8 +21,8 @@ RECORD_DECLARE(api_tier_rules, API_TIER_RULES_FIELDS);
 
 /* Returns the object as GET gives it, in the arena; NULL if there is no such tier. */
 json_t *rule_list_object(struct arena *arena, struct policy_draft *draft, const char *tier);
-/* Gives an existing tier the rules of `object`, or none if that is NULL. A rule that stays keeps its
- * comments. Returns 0 or fail(). */
+/* Gives an existing tier the rules of `object`, or none if that is NULL. A rule that stays keeps
+ * its comments. Returns 0 or fail(). */
 int rule_list_put(struct policy_draft *draft, const char *tier, const json_t *object);
 
 #endif

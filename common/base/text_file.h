@@ -11,7 +11,7 @@ size_t text_mark_bytes(const char *text);
 /* Returns the length of the first line with its end, which is LF, CRLF or CR. */
 size_t text_line_bytes(const char *text, const char *end);
 
-/* Turns each CR that ends a line by itself into LF. Otherwise a comment would hide the next line. */
+/* Turns each CR that ends a line by itself into LF. Otherwise a comment hides the next line. */
 void text_end_lines(char *text, size_t bytes);
 /* Also removes a byte order mark, and the CR of CRLF. Returns the new length. */
 size_t text_tidy(char *text, size_t bytes);

@@ -44,15 +44,17 @@ begin() {
     rsyslog host && until_true 30 test -S log || because "$(cat host)" || return 1
     background export exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" syslog \
         127.0.0.1:5514
-    dfwd_start && vport_add 1 --adopt 0 && apply <<<"no-telnet: drop in service tcp 23" && siem false
+    dfwd_start && vport_add 1 --adopt 0 && apply <<<"no-telnet: drop in service tcp 23" &&
+        siem false
 }
 must "a host with the recipe, and an impostor in the SIEM's place" begin
 
 # logger stands in for the journal, which hands a daemon's lines to rsyslog.
 refuses_impostor() {
     sed 's/^dfwd: //' "$LOG" | logger --socket log --size 65536 --tag dfwd --id=1 &&
-        until_true 30 grep -q "not permitted to talk\|certificate invalid" host && [[ ! -s received ]] &&
-        kill "$LAST" && { wait "$LAST" || :; } || because "$(cat host received)"
+        until_true 30 grep -q "not permitted to talk\|certificate invalid" host &&
+        [[ ! -s received ]] && kill "$LAST" && { wait "$LAST" || :; } ||
+        because "$(cat host received)"
 }
 it "the impostor gets nothing" refuses_impostor
 has_change() {

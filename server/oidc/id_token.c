@@ -188,7 +188,7 @@ static bool is_for_client(const json_t *claims, const char *client_id)
 
 	if (!string_list_has(&audiences, client_id))
 		return false;
-	/* The token comes straight from the provider, as the answer to this client's own request. */
+	/* The token comes straight from the provider, in answer to this client's request. */
 	return !authorized_party || streq(authorized_party, client_id);
 }
 
