@@ -160,10 +160,10 @@ DFW_INLINE __u32 dfw_bucket_index(const struct dfw_ruleset *header, enum dfw_dim
 				  __u32 class, __u32 probe)
 {
 	const __u32 nr = header->nr_buckets[dimension], hash = class * 0x9e3779b1U;
-	const __u32 home = (__u32)((__u64)hash * nr >> 32);
+	const __u32 bucket = (__u32)((__u64)hash * nr >> 32);
 
 	return header->base[dimension] + header->nr_parts[dimension] +
-	       (home + probe) % nr * DFW_BUCKET_REFS;
+	       (bucket + probe) % nr * DFW_BUCKET_REFS;
 }
 
 #define DFW_PART_BLOCK 16

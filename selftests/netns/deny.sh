@@ -113,7 +113,9 @@ it "a boot with damaged members: dfwd names it and ends, vports deny" \
 replugged() {
     rm -rf "$PINS"
     dfwd_start && dfwd_end KILL && listen "${VM[2]}" 7000 && ip -n "$HOST" link del tap2 &&
-        plug_2 && opens "$WIRE" "${VM_IP[2]}" 7000 || return 1
+        plug_2 && closed "$WIRE" "${VM_IP[2]}" 7000 || return 1
+    # Without the guard, only dfwd's start can close the device.
+    in_host nft flush ruleset && opens "$WIRE" "${VM_IP[2]}" 7000 || return 1
     refuses_members && closed "$WIRE" "${VM_IP[2]}" 7000 || return 1
     dfwd_start && attached vm1 && attached vm2
 }
