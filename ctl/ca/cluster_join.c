@@ -7,11 +7,14 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/base/file.h"
+#include "libdfw/model/state_file.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/tokens.h"
+#include "ops/rpc/instance.h"
 #include "ctl/cli/client.h"
 #include "ctl/ca/authority.h"
 #include "ctl/ca/cluster_config.h"
@@ -231,24 +234,15 @@ static int find_confirmed_vports(const char *instance, struct string_set *names)
 	return cursor.query.error;
 }
 
-/* The cluster's policy could lock the operator out of this host, and cannot be checked before the
- * host has joined. So each vport that filters the host's own traffic begins a commit-confirm: it
- * falls back to monitor mode unless the operator confirms it in time. */
-static enum exit_status begin_commit_confirms(const struct invocation *call)
+/* Lets each vport that filters the host's own traffic fall back to monitor mode, unless the
+ * operator confirms it in time. */
+static enum exit_status begin_commit_confirms(const struct invocation *call, json_int_t seconds)
 {
 	_cleanup_dict_ struct string_set confirmed = {};
-	json_int_t seconds = HOST_CONFIRM_SECONDS;
-	int r;
+	const int r = find_confirmed_vports(call->instance, &confirmed);
 
-	if (given(call, "--confirm"))
-		seconds = (duration_value_ms(given_value(call, "--confirm")) + 999) / 1000;
-	if (!seconds || is_forced(call, CHECK_LOCKOUT))
-		return EXIT_DONE;
-	r = find_confirmed_vports(call->instance, &confirmed);
 	if (r < 0)
-		return command_error(
-			"cannot read this host's vports: %s; --force=lockout joins anyway",
-			strerror(-r));
+		return command_error("cannot read this host's vports: %s", strerror(-r));
 	dict_for_each_key (name, &confirmed) {
 		enum exit_status status;
 
@@ -256,10 +250,7 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 					json_pack("{s:s, s:I}", "name", name, "confirm", seconds),
 					NULL);
 		if (status != EXIT_DONE) {
-			print_error(
-				"the cluster's policy may lock this host out, and vport %s cannot "
-				"begin a commit-confirm; --force=lockout joins anyway",
-				name);
+			print_error("vport %s cannot begin a commit-confirm", name);
 			return status;
 		}
 		print_error(
@@ -268,6 +259,29 @@ static enum exit_status begin_commit_confirms(const struct invocation *call)
 			name, seconds, name);
 	}
 	return EXIT_DONE;
+}
+
+/* The cluster's policy could lock the operator out of this host, and cannot be checked before the
+ * host has joined. So dfwd is asked to check it when it arrives. */
+static enum exit_status prevent_lockout(const struct invocation *call)
+{
+	char path[PATH_MAX];
+	json_int_t seconds = 0;
+	int r;
+
+	state_path(call->instance, CONTROL_JOINING_FILE, path);
+	if (!given(call, "--confirm") && !is_forced(call, CHECK_LOCKOUT)) {
+		r = file_replace(path, "", 0);
+		if (r < 0)
+			return command_error("%s: %s", path, strerror(-r));
+		return EXIT_DONE;
+	}
+	unlink(path);
+	if (!is_forced(call, CHECK_LOCKOUT))
+		seconds = (duration_value_ms(given_value(call, "--confirm")) + 999) / 1000;
+	if (!seconds)
+		return EXIT_DONE;
+	return begin_commit_confirms(call, seconds);
 }
 
 static void note_ended_tokens(const struct invocation *call)
@@ -320,7 +334,7 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (status == EXIT_DONE)
 		status = certify_by_invitation(directory, invitation);
 	if (status == EXIT_DONE && !member)
-		status = begin_commit_confirms(call);
+		status = prevent_lockout(call);
 	if (status == EXIT_DONE && !member)
 		status =
 			cluster_config_write(call, directory, certificate->name, invitation, false);
@@ -387,7 +401,8 @@ static const struct option_spec cluster_join_options[] = {
 		     "with a reusable invitation: a number that no other host has used"),
 	DURATION_OPTION(
 		"--confirm", "DURATION",
-		"the time for `vport confirm` of the host's own vports (2m); --force: none"),
+		"in place of the lockout check: the host's own vports return to monitor mode "
+		"unless `vport confirm` follows in this time"),
 	LOCKOUT_OPTION,
 	OWN_STORE("how the writer is chosen (default: as on the inviting host)"),
 	STORE_OPTIONS};
@@ -411,9 +426,9 @@ const struct command cluster_join_command = {
 		   "ports of the cluster within 15 seconds. The host then keeps trying, until "
 		   "`cluster leave`.\n"
 		   "A host that is a member already takes the new certificate; it needs no "
-		   "--address.\nThe cluster's policy replaces the host's own. So each confirmed "
-		   "vport of --type host begins a commit-confirm, and returns to monitor mode "
-		   "unless `vport confirm` follows.",
+		   "--address.\nThe cluster's policy replaces the host's own. If it would lock an "
+		   "operator out of a vport of --type host, the host keeps its former rules, and "
+		   "`status` fails.",
 	.signature = signature_of_new_member,
 	.run = run_cluster_join,
 };

@@ -15,7 +15,10 @@
  * blocked}. */
 #define CONTROL_REFUSAL_FILE "refusal.json"
 /* The cluster settings. A host has this file in its state directory only if it is a member. */
-#define CONTROL_CLUSTER_FILE  "cluster/cluster.json"
+#define CONTROL_CLUSTER_FILE "cluster/cluster.json"
+/* An empty file in the state directory: the host's first policy of a cluster must pass the lockout
+ * check. */
+#define CONTROL_JOINING_FILE  "joining"
 #define CONTROL_MAX_BYTES     (64 << 20) /* size limit of a request or reply */
 #define POLICY_REVISIONS_KEPT 100	 /* generations kept on disk */
 

@@ -3,9 +3,12 @@
  * protected if a vport filters its own traffic. A source is an address, a prefix or a set of vports
  * from which the policy allows ssh to a host. */
 #include <errno.h>
+#include <limits.h>
+#include <unistd.h>
 
 #include "common/base/hash_table.h"
 #include "common/base/addr.h"
+#include "libdfw/model/state_file.h"
 #include "loader/host/host_spec.h"
 #include "loader/host/lockout.h"
 #include "common/base/log.h"
@@ -23,6 +26,7 @@ struct check {
 	struct proposed_state before, after;
 	LIST_OF(struct peer) hosts; /* each address of each host's vport, before the change */
 	const struct rule *denial;  /* the rule that denied the last connection; NULL: a default */
+	bool joins;
 };
 
 static void check_free(struct check *check)
@@ -32,6 +36,9 @@ static void check_free(struct check *check)
 
 static const char *remedy(const struct check *check)
 {
+	if (check->joins)
+		return "the host keeps its former rules. Correct the cluster's policy, or try it "
+		       "with `dfwctl vport set VPORT --confirm 2m` and `vport confirm`";
 	if (check->after.change->config)
 		return "restart dfwd if that is meant";
 	if (check->after.change->policy)
@@ -604,4 +611,41 @@ int lockout_check_policy(const struct vport_editor *editor, const struct policy_
 	policy_inherit_starts(policy, editor->realised->policy, 0);
 	change.policy = policy;
 	return lockout_check(editor, &change);
+}
+
+/* ---- Joining a cluster ----------------------------------------------------------------------- */
+
+/* The other hosts have had the cluster's policy all along, so only this one is checked. A vport
+ * in a commit-confirm has its own way back. */
+static int check_own_access(const struct vport_editor *editor, const struct policy *policy)
+{
+	const struct proposed_change change = {.policy = policy};
+	_cleanup_(check_free) struct check check = {.joins = true};
+	size_t nr_own = 0;
+
+	check_init(&check, editor, &change, editor->realised->policy);
+	list_for_each (host, &check.hosts)
+		if (host->local && !host->local->host.confirm_until_s)
+			check.hosts.items[nr_own++] = *host;
+	check.hosts.nr = nr_own;
+	if (!nr_own)
+		return 0;
+	return check_operators(&check);
+}
+
+int lockout_check_join(const struct vport_editor *editor, const struct policy *policy)
+{
+	char path[PATH_MAX];
+
+	if (!policy ||
+	    access(state_dir_path(editor->instance, CONTROL_JOINING_FILE, path), F_OK) < 0)
+		return 0;
+	return check_own_access(editor, policy);
+}
+
+void lockout_end_join(const struct vport_editor *editor)
+{
+	char path[PATH_MAX];
+
+	unlink(state_dir_path(editor->instance, CONTROL_JOINING_FILE, path));
 }

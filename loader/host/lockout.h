@@ -35,6 +35,10 @@ int lockout_check_vport(const struct vport_editor *editor, const struct vport_sp
 /* Checks the policy that an update makes. One with errors passes: applying it reports them. */
 int lockout_check_policy(const struct vport_editor *editor, const struct policy_update *update,
 			 const struct dated_policy *next);
+/* Checks a policy of the cluster, if it is the first after a `cluster join` that was not forced. */
+int lockout_check_join(const struct vport_editor *editor, const struct policy *policy);
+/* Call it once a policy of the cluster is active. */
+void lockout_end_join(const struct vport_editor *editor);
 
 /* Lists the cluster members and protected hosts that this host blocks. */
 struct blocked_host_list lockout_blocked_hosts(const struct vport_editor *editor,

@@ -54,10 +54,14 @@ static int flip_policy(const struct dfwd_request *request, struct arena *arena,
 {
 	struct dfwd *d = request->d;
 	struct applied applied;
-	int r = policies_flip(&d->policies, arguments->generation, &applied,
-			      &request->reply->errors);
+	int r = lockout_check_join(&d->editor, d->policies.prepared.policy);
 
 	(void)arena;
+	if (r < 0)
+		return r;
+	r = policies_flip(&d->policies, arguments->generation, &applied, &request->reply->errors);
+	if (r == 0)
+		lockout_end_join(&d->editor);
 	result->ago_us = (int64_t)(monotonic_ns() - d->realised.active_since_ns) / 1000;
 	result->reserves_nothing = r == 0 && !policy_group(d->realised.policy, POLICY_RESERVED);
 	return r;

@@ -542,7 +542,7 @@ static void test_membership(void)
 		      reaches_host(DESK, 2, 22));
 		CHECK(is_refused("cluster init --name h2 --address 10.77.0.3"));
 	}
-	TEST("a host that joins a cluster whose policy locks it out returns to monitor mode")
+	TEST("a host that joins a cluster whose policy locks it out keeps its former rules")
 	{
 		_cleanup_free_ char *invitation = host_text("%s/invitation", host->folder);
 
@@ -550,9 +550,17 @@ static void test_membership(void)
 		on(0);
 		CHECK(say(ctl_to(invitation, host_text("cluster invite h3"))));
 		on(2);
-		CHECK(say(
-			ctl("cluster join %s --address %s --confirm 20", invitation, address(2))));
-		CHECK(soon_shows("policy show", "role=jump") && !reaches_host(DESK, 2, 22));
+		CHECK(say(ctl("cluster join %s --address %s", invitation, address(2))));
+		CHECK(soon_ends_with("status", 1, "lockout*keeps its former rules"));
+		CHECK(dfwd_restarts());
+		poll(NULL, 0, 130000);
+		CHECK(reaches_host(DESK, 2, 22) && !reaches_host(DESK, 2, 3306));
+	}
+	TEST("...and takes that policy in a commit-confirm")
+	{
+		CHECK(does("vport set hv2 --confirm 20"));
+		poll(NULL, 0, 3000);
+		CHECK(!reaches_host(DESK, 2, 22));
 		poll(NULL, 0, 22000);
 		CHECK(reaches_host(DESK, 2, 22));
 	}
