@@ -5,7 +5,7 @@
 #include "bpf/guard/challenge.h"
 #include "bpf/track/icmp.h"
 #include "bpf/track/lost_flow.h"
-#include "bpf/track/midstream.h"
+#include "bpf/track/port_probe.h"
 #include "bpf/track/reopen.h"
 #include "bpf/track/sweep.h"
 #include "bpf/monitor.h"
@@ -107,15 +107,27 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
 static __always_inline int adopt(struct packet *p, const struct dfw_vport_config *config)
 {
 	const bool adopts = p->decision.new_device || vport_adopts(p);
+	enum dfw_port_answer answer;
 
-	if (!(adopts || dfw_vport_monitors(config, p->now_ns)) || p->flags & PACKET_STALE ||
-	    p->headers.tcp_flags & (TCP_SYN | TCP_RST) ||
-	    tombstone_next_incarnation(config, &p->key))
+	if (!(adopts || dfw_vport_monitors(config, p->now_ns)) || p->flags & PACKET_STALE)
 		return DFW_REASON_TCP_NO_FLOW;
+	if (p->headers.tcp_flags & (TCP_SYN | TCP_RST))
+		return port_probe_hear(p) ? DFW_REASON_ADOPTING : DFW_REASON_TCP_NO_FLOW;
+	if (tombstone_next_incarnation(config, &p->key))
+		return DFW_REASON_TCP_NO_FLOW;
+	answer = ask_for_server(p, config);
+	if (answer == DFW_PORT_AWAITED)
+		return DFW_REASON_ADOPTING;
 	if (!adopts)
 		p->decision.would_drop = DFW_REASON_TCP_NO_FLOW;
 	packet_view_from(p, p->direction);
-	p->decision.adopted = view_from_client(p, config);
+	if (answer == DFW_PORT_UNKNOWN) {
+		p->decision.adopted = view_from_client(p, config);
+	} else {
+		if ((answer == DFW_PORT_LISTENS) != (p->direction == DFW_IN))
+			view_reverse(p, DFW_FIELDS_UNKNOWN);
+		p->decision.adopted = DFW_START_MISSED;
+	}
 	p->decision.rule_direction = p->direction;
 	return VERDICT_UNDECIDED;
 }

@@ -91,6 +91,10 @@ static __always_inline struct dfw_vport_state *tombstone_put(const struct dfw_vp
 	state = inner ? bpf_map_lookup_elem(inner, &tombstone->zero) : NULL;
 	if (!state)
 		return NULL;
+	/* Adoption ends before this tombstone does, unless the flow has merely expired. */
+	if (flags == BPF_ANY &&
+	    state->adopts_until_ns > tombstone->set_ns + DFW_TOMBSTONE_SECONDS * NS_PER_SECOND)
+		state->adopts_until_ns = tombstone->set_ns + DFW_TOMBSTONE_SECONDS * NS_PER_SECOND;
 	if ((tombstone_token(&state->bucket_tombstones_ns, tombstone->set_ns, DFW_OWN_TOMBSTONES) ||
 	     tombstone_token(&common_tombstones_ns, tombstone->set_ns, DFW_COMMON_TOMBSTONES)) &&
 	    bpf_map_update_elem(&tombstones, name, tombstone, flags) == 0)

@@ -209,7 +209,10 @@
 	X(ADDRESS_PENDING, address_pending, "address-pending",                                     \
 	  "the VM's address is still being learned, or other hosts may not know it yet",           \
 	  "no action is needed if this ends within seconds; a router needs a profile with "        \
-	  "`guard-address off`")
+	  "`guard-address off`")                                                                   \
+	X(ADOPTING, adopting, "adopting",                                                          \
+	  "the VM is being asked whether it is the server of a connection older than its vport",   \
+	  "no action is needed: the segment is sent again, and the rules then decide")
 
 enum dfw_reason {
 #define DFW_REASON_ENUM(symbol, field, name, help, advice) DFW_REASON_##symbol,

@@ -107,6 +107,14 @@ static bool may_have_resolved_names(const char *device)
 	return link.received >= LOOKUP_PACKETS && link.delivered >= LOOKUP_PACKETS;
 }
 
+/* Returns how long a connection of the vport may be idle. */
+static uint32_t idle_seconds(const struct vport *vport)
+{
+	const uint64_t timeout_ns = vport->config.profile.timeouts_ns[DFW_FLOW_TCP_ESTABLISHED];
+
+	return (uint32_t)MAX(timeout_ns / SECOND_NS, ADOPT_SECONDS);
+}
+
 int attach_adopts(struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
@@ -116,7 +124,7 @@ int attach_adopts(struct vport *vport)
 	int r;
 
 	if (seconds == ADOPT_IF_BUSY)
-		seconds = !spec->arriving && is_in_use(spec->dev) ? ADOPT_SECONDS : 0;
+		seconds = !spec->arriving && is_in_use(spec->dev) ? idle_seconds(vport) : 0;
 	if (!seconds)
 		return 0;
 	log_notice("vport %s: device %s is in use: for %u s the vport adopts existing connections "

@@ -216,6 +216,7 @@ static enum harm harm_of(struct judged_drop *drop)
 	case DFW_REASON_FLOW_KILLED:
 	case DFW_REASON_MOVING:
 	case DFW_REASON_ADDRESS_PENDING:
+	case DFW_REASON_ADOPTING:
 		return HARM_NONE;
 	default:
 		return event->direction == DFW_IN && is_multicast ? HARM_NONE : HARM_IF_RECENT;

@@ -217,6 +217,7 @@ static bool is_harmless(const struct drop_recorder *watchdog, const struct dfw_p
 	uint64_t space;
 
 	if (packet->event.reason == DFW_REASON_FOR_OTHERS ||
+	    packet->event.reason == DFW_REASON_ADOPTING ||
 	    packet->event.reason == DFW_REASON_DESTINATION_MAC || is_announcement(packet))
 		return true;
 	/* The VM's broadcasts from its new host reach the device that it leaves behind. */

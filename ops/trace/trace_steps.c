@@ -56,6 +56,7 @@ static enum datapath_step step_of_reason(uint32_t reason)
 	case DFW_REASON_INSPECTOR_DOWN:
 	case DFW_REASON_INSPECTOR_BUSY:
 		return TRACE_RULE;
+	case DFW_REASON_ADOPTING:
 	case DFW_REASON_TCP_NO_FLOW:
 	case DFW_REASON_TCP_WINDOW:
 	case DFW_REASON_TCP_ACK:

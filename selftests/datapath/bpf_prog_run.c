@@ -1359,7 +1359,8 @@ int main(int argc, char **argv)
 			if (!seen[i] && i != DFW_REASON_NO_VPORT && i != DFW_REASON_FLOW_MEMORY &&
 			    i != DFW_REASON_FLOW_BUSY && i != DFW_REASON_INTERNAL &&
 			    i != DFW_REASON_OFFLOAD && i != DFW_REASON_INSPECTOR_DOWN &&
-			    i != DFW_REASON_INSPECTOR_BUSY && i != DFW_REASON_ADDRESS_PENDING) {
+			    i != DFW_REASON_INSPECTOR_BUSY && i != DFW_REASON_ADDRESS_PENDING &&
+			    i != DFW_REASON_ADOPTING) {
 				CHECK(seen[i]);
 				printf("# %s\n", names[i]);
 			}

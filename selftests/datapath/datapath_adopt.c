@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the direction in which the rules see a TCP connection whose handshake was missed. */
 #include <dfw/midstream.h>
+#include <dfw/port_probe.h>
 
 #include "selftests/unit/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
@@ -60,11 +61,15 @@ static void enforce(const char *rules)
 	policy_free(policy);
 }
 
+/* The rate limit lets the VM not be asked for its ports. */
 static void adopt_under(const char *rules)
 {
 	host_forget(0);
 	host_map_clear(&tombstones);
+	host_map_clear(&probes);
 	host_state(0)->adopts_until_ns = UINT64_MAX;
+	host_state(0)->bucket_claims_ns =
+		host_now_ns + (CLAIMS_BURST + 1) * NS_PER_SECOND / CLAIMS_PER_SECOND;
 	enforce(rules);
 }
 
@@ -109,6 +114,49 @@ static void check_connection(const struct connection *connection)
 	}
 }
 
+/* Whether the connection goes on once the VM has answered a probe with these flags, or with 0 not
+ * at all. It must survive a new policy, too. */
+static bool talks_after(uint16_t vm_port, uint16_t peer_port, const char *rules, uint8_t answer)
+{
+	const struct connection connection = {.vm_port = vm_port, .peer_port = peer_port};
+	const struct connection probe = {.vm_port = vm_port, .peer_port = DFW_PORT_PROBE_SOURCE};
+	bool survives;
+
+	adopt_under(rules);
+	host_state(0)->bucket_claims_ns = 0;
+	CHECK(!passes(&connection, false, TH_ACK) && !passes(&connection, true, TH_ACK));
+	if (answer)
+		CHECK(!passes(&probe, true, answer | TH_ACK));
+	else
+		host_now_ns += DFW_PORT_ANSWER_NS;
+	survives = talks(&connection, false);
+	enforce(rules);
+	CHECK_EQ(talks(&connection, true), survives);
+	return survives;
+}
+
+static void test_probes(void)
+{
+	TEST("the VM's own connection between two high ports goes on, and an intruder's does not")
+	{
+		CHECK(talks_after(41000, 50051, OPEN_OUT, TH_RST));
+		CHECK(!talks_after(41000, 50051, OPEN_OUT, TH_SYN));
+		CHECK(!talks_after(41000, 50051, OPEN_OUT, 0));
+	}
+	TEST("an intruder's session from a service's port ends, and the VM's from a low one not")
+	{
+		CHECK(!talks_after(8081, 443, OPEN_OUT, TH_SYN));
+		CHECK(!talks_after(22, 443, "allow out service https", TH_SYN));
+		CHECK(talks_after(8081, 443, OPEN_OUT, TH_RST));
+		CHECK(talks_after(8081, 443, OPEN_OUT, 0));
+	}
+	TEST("a server on a high port keeps its client, and a denial of the port holds")
+	{
+		CHECK(talks_after(50051, 41000, "allow in", TH_SYN));
+		CHECK(!talks_after(41000, 50051, "drop in service tcp 41000\n" OPEN_OUT, TH_RST));
+	}
+}
+
 static void mark_ports(const char *service, bool known[UINT16_MAX + 1])
 {
 	struct policy *policy;
@@ -133,12 +181,18 @@ int main(void)
 	for (size_t i = 0; i < ARRAY_SIZE(connections); i++)
 		TEST(connections[i].name)
 	check_connection(&connections[i]);
+	test_probes();
 	TEST("the default does not reverse a connection whose rule is removed")
 	{
 		adopt_under(RPC_IN OPEN_OUT);
 		CHECK(talks(&rpc, true));
 		enforce(OPEN_OUT);
 		CHECK(!talks(&rpc, true));
+	}
+	TEST("...and adoption then ends before the flow's tombstone does")
+	{
+		CHECK_EQ(host_state(0)->adopts_until_ns,
+			 host_now_ns + DFW_TOMBSTONE_SECONDS * NS_PER_SECOND);
 	}
 	TEST("no rule reverses a connection whose handshake was seen")
 	{

@@ -34,15 +34,19 @@ tier test {
     ssh-in: allow in service tcp 2222
     nfs-in: allow in service tcp 2049
     web-out: allow out service tcp 8080
+    wide-out: allow out service tcp 10000-65535
 }
 EOP
     listen "${VM[1]}" 2222 && listen "${VM[1]}" 2223 && listen "$WIRE" 8080 &&
         talk in "$WIRE" "${VM_IP[1]}" 2222 &&
-        talk out "${VM[1]}" "$WIRE_IP" 8080 && talk closed "$WIRE" "${VM_IP[1]}" 2223
+        talk out "${VM[1]}" "$WIRE_IP" 8080 && talk closed "$WIRE" "${VM_IP[1]}" 2223 &&
+        listen "$WIRE" 50051 && talk high "${VM[1]}" "$WIRE_IP" 50051 &&
+        talk high6 "${VM[1]}" "$WIRE_IP6" 50051 &&
+        listen "${VM[1]}" 45001 && talk back_door "$WIRE" "${VM_IP[1]}" 45001
 }
 must "connections of a VM that has no vport yet" talks_already
 goes_on() {
-    vport_add 1 && grep -Eq "(600|5[0-9]{2}) s" "$TMP/out" && talks in && talks out ||
+    vport_add 1 && grep -Eq "(432000|431[0-9]{3}) s" "$TMP/out" && talks in && talks out ||
         because "${FAIL_REASON:-$(cat "$TMP/out")} $(ctl stats vm1)" || return 1
     [[ $(ctl -j vport show vm1 | jq .adopts) == true ]] &&
         grep -q "vm1: device tap1 is in use" "$LOG"
@@ -55,6 +59,8 @@ by_policy() {
         because "${FAIL_REASON:-$(ctl flow list)}"
 }
 it "...under the rules for their initiator: forbidden ones stop" by_policy
+asks_vm() { talks high && talks high6 && silent back_door; }
+it "...also between two high ports, where the VM is asked whether it listens" asks_vm
 killed() { ctl flow kill --vport vm1 --port 2222 >/dev/null && silent in && talks out; }
 it "a killed connection is not picked up again" killed
 cut() {

@@ -709,8 +709,8 @@ static const struct option_spec vport_add_options[] = {
 						"host that still has the vport"},
 	SECONDS_OPTION(
 		"--adopt", "SECONDS",
-		"how long to pick up existing connections that the policy allows; 0: never (600 "
-		"if the device is in use already, else 0)"),
+		"how long to pick up existing connections that the policy allows; 0: never (the "
+		"profile's tcp-established if the device is in use already, else 0)"),
 	CONFIRM_OPTION,
 	FORCE_OPTION(CHECK_WRONG_DEVICE, CHECK_EMPTY_POLICY | CHECK_LOCKOUT),
 	HOST_OPTION,

@@ -193,8 +193,8 @@ struct vport_spec {
 	char pattern[DEVICE_NAME_LEN];
 };
 
-/* A value of `adopt_seconds`. It means ADOPT_SECONDS if the device already carries packets, or if
- * the vport protects the host itself, and otherwise 0. */
+/* A value of `adopt_seconds`. It means the profile's `tcp-established` if the device already
+ * carries packets, ADOPT_SECONDS if the vport protects the host itself, and otherwise 0. */
 #define ADOPT_IF_BUSY UINT32_MAX
 #define ADOPT_SECONDS 600
 

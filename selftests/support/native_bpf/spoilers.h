@@ -125,7 +125,7 @@ static inline enum spoiled spoil(struct good_packet *p, enum dfw_reason reason)
 	case DFW_REASON_NO_VPORT ... DFW_REASON_TRUNCATED:
 	case DFW_REASON_ARP ... DFW_REASON_ROUTER_ADVERTISEMENT:
 	case DFW_REASON_FRAGMENT_OVERLAP:
-	case DFW_REASON_TCP_NO_FLOW ... DFW_REASON_ADDRESS_PENDING:
+	case DFW_REASON_TCP_NO_FLOW ... DFW_REASON_ADOPTING:
 	case DFW_REASON_COUNT:
 		break;
 	}
