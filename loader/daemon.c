@@ -151,6 +151,7 @@ static void connect_parts(struct dfwd *d)
 	d->vports.hooks = &d->hooks;
 	d->vports.previous = &d->upgrade.previous;
 	d->vports.uplinks = d->uplinks.list;
+	d->vports.migrated.remote = &d->realised.remote;
 	d->events.instance = &d->instance;
 	d->events.object = &d->object;
 	d->events.vports = &d->vports;

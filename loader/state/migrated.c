@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "libdfw/model/vports/remote_list.h"
 #include "libdfw/store/vports.h"
 #include "loader/state/migrated.h"
 #include "loader/state/guest_devices.h"
@@ -53,7 +54,7 @@ int migrated_read(struct migrated *migrated, struct db *db)
 {
 	_cleanup_cursor_ struct vport_cursor cursor = store_migrated_vports(db);
 
-	*migrated = (struct migrated){};
+	*migrated = (struct migrated){.remote = migrated->remote};
 	while (vport_cursor_next(&cursor))
 		append_migrated(migrated, cursor.spec, vport_cursor_number(&cursor));
 	return cursor.query.error;
@@ -98,6 +99,23 @@ void migrated_back(struct migrated *migrated, const struct vport_spec *spec)
 			drop_migrated(migrated, i);
 }
 
+/* Forgets the oldest vports beyond the limit, but none that another host still has. */
+static void forget_oldest(struct migrated *migrated)
+{
+	for (size_t i = 0; i + 1 < migrated->nr && migrated->nr > DFW_MAX_VPORTS;) {
+		const struct migrated_vport *one = migrated->items[i];
+
+		if (migrated->remote && remote_vports_find(migrated->remote, one->uuid)) {
+			i++;
+			continue;
+		}
+		log_notice("vport %s: has left this host long ago, and no other host has it: it is "
+			   "forgotten",
+			   one->name);
+		drop_migrated(migrated, i);
+	}
+}
+
 void migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 {
 	const int64_t last = migrated->nr ? migrated->items[migrated->nr - 1]->number : 0;
@@ -106,11 +124,7 @@ void migrated_add(struct migrated *migrated, const struct vport_spec *spec)
 	migrated_back(migrated, spec);
 	new = append_migrated(migrated, spec, last + 1);
 	new->unsaved = migrated->unsaved = true;
-	if (migrated->nr > DFW_MAX_VPORTS) {
-		log_notice("vport %s: has left this host long ago, and is forgotten",
-			   migrated->items[0]->name);
-		drop_migrated(migrated, 0);
-	}
+	forget_oldest(migrated);
 }
 
 bool migrated_forget(struct migrated *migrated, const char *name, const struct vport_spec *spec)

@@ -12,6 +12,7 @@
 
 struct migrated_vport;
 struct device_key;
+struct remote_vports;
 
 /* A zeroed struct is an empty list. */
 struct migrated {
@@ -19,13 +20,14 @@ struct migrated {
 	bool unsaved;			  /* the database lacks a change */
 	/* numbers of the records to delete from the database; malloc'd */
 	struct i64_list forgotten;
+	const struct remote_vports *remote; /* the other hosts' vports, or NULL */
 };
 
 /* Returns 0 or fail(). Call migrated_free() in both cases. */
 int migrated_read(struct migrated *migrated, struct db *db);
 void migrated_free(struct migrated *migrated);
 
-/* Remembers the vport. Beyond DFW_MAX_VPORTS the oldest is forgotten. */
+/* Remembers the vport. Beyond DFW_MAX_VPORTS, the oldest that no host has are forgotten. */
 void migrated_add(struct migrated *migrated, const struct vport_spec *spec);
 /* Writes the changes within a transaction. Call migrated_saved() after its commit. */
 void migrated_write(const struct migrated *migrated, struct db *db);
