@@ -69,6 +69,8 @@ DFW_STEP int apply_rule(struct packet *p, const struct dfw_vport_config *config)
 	default:
 		return info->flags & DFW_RULE_DEFAULT ? DFW_REASON_DEFAULT : DFW_REASON_RULE;
 	}
+	if (unlikely(config->flags & DFW_VPORT_AWAITS_POLICY) && !(info->flags & DFW_RULE_BUILT_IN))
+		return DFW_REASON_MOVING;
 	if (claim_is_pending(p, config))
 		return DFW_REASON_ADDRESS_PENDING;
 	if (unlikely(dfw_rule_has_server_name(info))) {

@@ -115,6 +115,9 @@ enum dfw_vport_flag {
 	DFW_VPORT_JOINING = 1 << 8, /* the old programs decide; the new ones only track flows */
 	/* the new programs decide, and mark packets so that the old ones pass them */
 	DFW_VPORT_LEADING = 1 << 9,
+	/* It has arrived at a host that lacks the cluster's policy, and begins no flow until the
+	 * next generation. The older rules might allow what the VM was denied before. */
+	DFW_VPORT_AWAITS_POLICY = 1 << 10,
 	DFW_VPORT_ONLY_LEARNED = 1 << 15, /* it has no configured address or prefix */
 	DFW_VPORT_LINK_LOCAL = 1 << 16,	  /* IPv6 link-local addresses of the VM are learnt */
 	DFW_VPORT_RESERVED = 1 << 17,	  /* 240.0.0.0/4 counts as ordinary addresses */
@@ -157,9 +160,10 @@ enum dfw_vport_flag {
 
 /* The flags that dfwd toggles in the live configuration. The others change only when the whole
  * configuration is replaced. */
-#define DFW_VPORT_SWITCHES                                                          \
-	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED | \
-	 DFW_VPORT_STAGED_POLICY | DFW_VPORT_UPGRADING | DFW_VPORT_REVERSED | DFW_VPORT_CAPTURED)
+#define DFW_VPORT_SWITCHES                                                                         \
+	(DFW_VPORT_HELD | DFW_VPORT_WATCHED | DFW_VPORT_SHARED | DFW_VPORT_COPIED |                \
+	 DFW_VPORT_STAGED_POLICY | DFW_VPORT_UPGRADING | DFW_VPORT_REVERSED | DFW_VPORT_CAPTURED | \
+	 DFW_VPORT_AWAITS_POLICY)
 
 enum dfw_address_flag {
 	DFW_ADDRESS_LEARNED = 1 << 0, /* learned from traffic: another host may claim it, too */

@@ -301,6 +301,14 @@ int run_vport_hold(struct vport_editor *editor, const struct vport_hold *request
 	return r;
 }
 
+/* Returns an arriving vport's flag. The generation may have come since dfwsyncd has looked. */
+static uint32_t policy_wait_flag(const struct realised *realised, uint64_t awaited)
+{
+	const bool has_it = realised->policy_object[0] && realised->revision.generation >= awaited;
+
+	return awaited && !has_it ? DFW_VPORT_AWAITS_POLICY : 0;
+}
+
 int run_vport_copied(struct vport_editor *editor, const struct vport_copied *request)
 {
 	bool arrives;
@@ -317,7 +325,9 @@ int run_vport_copied(struct vport_editor *editor, const struct vport_copied *req
 	if (!arrives || !(vport->config.flags & DFW_VPORT_HELD))
 		return fail(-EINVAL, "vport %s: it is not migrating to this host",
 			    vport->spec->name);
-	r = switches_set(editor->object, vport, DFW_VPORT_COPIED, 0);
+	r = switches_set(editor->object, vport,
+			 DFW_VPORT_COPIED | policy_wait_flag(editor->realised, request->awaited),
+			 0);
 	/* The announcement counts as a frame of the VM, so its packets pass from now on. */
 	if (r == 0 && request->runs && (vport->seen || vport->late))
 		announce_vm(editor, vport);
@@ -375,8 +385,10 @@ int run_vport_activate(struct vport_editor *editor, const struct vport_activatio
 		do_without_flows(editor->vports, vport);
 	else if (held && request->resync)
 		adoption_include_restored(editor->vports, vport);
-	if (arrives)
+	if (arrives) {
 		next.rules_due_s = (uint32_t)(monotonic_ns() / 1000000000) + RULES_WAIT_S;
+		next.flags |= policy_wait_flag(editor->realised, request->awaited);
+	}
 	r = switches_write(editor->object, vport, &next);
 	if (r < 0)
 		return r;

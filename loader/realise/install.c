@@ -472,6 +472,8 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 
 	config->slot = active->slot;
 	config->flags = active->flags & DFW_VPORT_SWITCHES;
+	if (is_new_policy)
+		config->flags &= ~DFW_VPORT_AWAITS_POLICY;
 	config->next_sibling = active->next_sibling;
 	config->isolated_sibling = active->isolated_sibling;
 	config->captures = active->captures;

@@ -140,6 +140,36 @@ static struct string_list list_not_learning(const struct dfwd *d, struct arena *
 	return names;
 }
 
+/* Returns why a running VM is cut off for lack of a policy, or NULL. */
+static const char *lacking_policy(const struct vport *vport)
+{
+	if (!vport->ifindex || vport->carrier.state != CARRIER_PRESENT ||
+	    vport->config.flags & DFW_VPORT_HELD ||
+	    dfw_vport_monitors(&vport->config, monotonic_ns()))
+		return NULL;
+	if (vport->config.flags & DFW_VPORT_AWAITS_POLICY)
+		return "it has migrated here, and this host lacks the cluster's policy";
+	if (vport->left_out)
+		return "the policy does not compile for it, see dfwd's log";
+	if (!(vport->config.flags & DFW_VPORT_READY))
+		return "there is no policy";
+	return NULL;
+}
+
+static struct string_map list_without_policy(const struct vports *vports, struct arena *arena)
+{
+	struct string_map list = {};
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const char *why = lacking_policy(vports->list[i]);
+
+		if (why)
+			*list_push(arena, &list) =
+				(struct string_entry){vports->list[i]->spec->name, why};
+	}
+	return list;
+}
+
 static bool filters_own_host(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
@@ -224,6 +254,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.unclaimed = remote_vports_unclaimed(&d->vports, arena),
 		.machine_conflicts = machines_in_conflict(realised, arena),
 		.stranded = moves_stranded(&d->vports, arena),
+		.without_policy = list_without_policy(&d->vports, arena),
 		.hook_warnings = read_hook_warnings(d, arena),
 		.without_flows = moves_without_flows(&d->vports, arena),
 		.quarantines = vms_quarantined(&d->editor, arena),

@@ -130,8 +130,12 @@ RECORD_DECLARE(prepared_vport, PREPARED_VPORT_FIELDS);
 	F(boolean, pull, OPERATOR, "until the previous owner has given the vport up")
 RECORD_DECLARE(vport_hold, VPORT_HOLD_FIELDS);
 
+#define AWAITED_POLICY_FIELD(F) \
+	F(u64, awaited, OPERATOR, "the policy generation that this host lacks", .omit_empty = true)
+
 #define VPORT_COPIED_FIELDS(F)                                   \
 	F(string, uuid, OPERATOR, "the vport", .required = true) \
+	AWAITED_POLICY_FIELD(F)                                  \
 	F(boolean, runs, OPERATOR, "the platform says that the VM runs here", .omit_empty = true)
 RECORD_DECLARE(vport_copied, VPORT_COPIED_FIELDS);
 
@@ -139,6 +143,7 @@ RECORD_DECLARE(vport_copied, VPORT_COPIED_FIELDS);
 	F(string, uuid, OPERATOR, "the vport", .required = true)                                  \
 	F(u64, epoch, OPERATOR, "its new epoch", .required = true)                                \
 	F(boolean, runs, OPERATOR, "the platform says that the VM runs here", .omit_empty = true) \
+	AWAITED_POLICY_FIELD(F)                                                                   \
 	F(boolean, lacks_flows, OPERATOR, "its flows have not come", .omit_empty = true)          \
 	F(boolean, resync, OPERATOR, "its flows may have missed packets", .omit_empty = true)     \
 	F(json, vport, OPERATOR, "the last description by its previous owner, after a handover")

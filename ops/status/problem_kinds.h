@@ -38,6 +38,9 @@
 	X(VPORT_BLOCKED, "vport-blocked", false, \
 	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
 	  "shows a migration") \
+	X(NO_POLICY, "no-policy", true, \
+	  "run `dfwctl policy apply FILE`, with the vport's profile in it; in a cluster, see why " \
+	  "the host lags") \
 	X(VM_STRANDED, "vm-stranded", true, \
 	  "if the VM belongs on this host, run `dfwctl migrate activate VPORT`, or on the source " \
 	  "of its migration `dfwctl migrate rollback VPORT`; otherwise stop it") \

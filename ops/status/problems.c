@@ -225,6 +225,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->stranded)
 		add_problem(about(at, one->key), PROBLEM_VM_STRANDED,
 			    "its VM runs here, but is cut off: %s", one->value);
+	list_for_each (one, &dfwd->without_policy)
+		add_problem(about(at, one->key), PROBLEM_NO_POLICY,
+			    "its VM runs, but can open no connection: %s", one->value);
 	list_for_each (one, &dfwd->hook_warnings)
 		add_problem(about(at, one->key), PROBLEM_FOLLOWER_WARNING,
 			    "at its guest's start: %s", one->value);

@@ -121,6 +121,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  "by machine outside: why an address lacks its tags", .omit_empty = true)                 \
 	F(string_map, stranded, VIEWER, "by vport: why it stays held, although its VM sends",      \
 	  .omit_empty = true)                                                                      \
+	F(string_map, without_policy, VIEWER, "by vport: why its running VM has no rules",         \
+	  .omit_empty = true)                                                                      \
 	F(string_map, hook_warnings, VIEWER, "by vport: what a hook has found at its VM's start",  \
 	  .omit_empty = true)                                                                      \
 	F(string_list, without_flows, VIEWER,                                                      \

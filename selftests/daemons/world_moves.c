@@ -78,6 +78,19 @@ static void test_lagging_host(void)
 		CHECK(say(until(is_safe) && finish_move()));
 		CHECK(holds_at_home());
 	}
+	TEST("a VM that comes to a host without the latest policy begins no flow until it has")
+	{
+		const int target = (home + 1) % HOSTS;
+
+		CHECK(say(until(ready_to_leave)));
+		on(target);
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions ADD blocker"));
+		CHECK(say(apply_policy()) && until(has_policy) && say(finish_move()));
+		CHECK(goes_on_at_home() && !opens(VM, 7001) && !opens(VM, 7002));
+		CHECK(say(!ctl("status") && strstr(said, "no-policy")));
+		CHECK(host_sql("/var/lib/dfw/t/state.db", "ALTER TABLE revisions DROP blocker"));
+		CHECK(until(has_policy) && holds_at_home());
+	}
 }
 
 static bool some_host_logged(const char *words)

@@ -13,13 +13,16 @@ answered() {
     /usr/bin/python3 -c 'import os, pty, sys
 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' "${@:2}" <<<"$1" >"$TMP/out" 2>&1
 }
+lacks_policy() { not ctl status >"$TMP/status" && grep -q "no-policy.*vm1" "$TMP/status"; }
 asked() {
     local add=(nsenter "--net=/run/netns/$HOST" "$DFWCTL" -i "$ID" vport add vm1 --dev tap1
         --mac "${VM_MAC[1]}" --ip "${VM_IP[1]}")
     dfwd_start && pings "${VM[1]}" "$WIRE_IP" || return 1
     not answered n "${add[@]}" && grep -q "will be cut off" "$TMP/out" &&
         pings "${VM[1]}" "$WIRE_IP" && answered y "${add[@]}" && no_ping "${VM[1]}" "$WIRE_IP" &&
-        grep -q "once there is one" "$TMP/out" && ctl vport del vm1 >/dev/null && dfwd_end TERM ||
+        grep -q "once there is one" "$TMP/out" &&
+        lacks_policy &&
+        ctl vport del vm1 >/dev/null && dfwd_end TERM ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
 it "at a terminal, dfwctl asks first if the lack of a policy would cut the VM off" asked

@@ -496,6 +496,7 @@ static void follow_activate(struct syncd *d, struct datapath_vport *vport)
 	vport->activate_asked =
 		ask_about_vport(d, vport, link_vport_activate, on_activated, .epoch = vport->epoch,
 				.vport = vport->final, .runs = vport->runs,
+				.awaited = generations_awaited(d, vport->source),
 				.lacks_flows = vport->lacks_flows, .resync = vport->resync) == 0;
 }
 
@@ -519,6 +520,7 @@ int datapath_activate(void *data, struct uuid id, uint64_t epoch, bool resync)
 	vport->resync = resync;
 	vport->runs = move.insists;
 	vport->lacks_flows = move.lacks_flows;
+	vport->source = move.peer;
 	vport->pause = PAUSE_NONE;
 	vport->release_wanted = false;
 	vport->prepare = PREPARE_NONE;
@@ -768,8 +770,9 @@ static void follow_copy(struct syncd *d, struct datapath_vport *vport)
 		return;
 	datapath_flush(d);
 	vport->runs = move.insists;
-	vport->copied = ask_about_vport(d, vport, link_vport_copied, ignore_answer,
-					.runs = vport->runs) == 0;
+	vport->copied =
+		ask_about_vport(d, vport, link_vport_copied, ignore_answer, .runs = vport->runs,
+				.awaited = generations_awaited(d, move.peer)) == 0;
 }
 
 /* Whether to delay telling the core that the VM runs here. A vport that was created for an incoming

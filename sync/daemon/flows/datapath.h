@@ -102,6 +102,7 @@ struct datapath_vport {
 
 	/* The epoch of an activation that dfwd has not confirmed yet; 0: none. */
 	uint64_t epoch;
+	uint32_t source; /* the host that it comes from, or 0 */
 	bool activate_asked;
 	bool runs, lacks_flows, resync; /* as in link-vport-activate */
 	json_t *final; /* the vport's configuration from the source of its migration, or NULL */

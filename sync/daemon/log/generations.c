@@ -233,6 +233,18 @@ uint32_t generations_behind(const struct syncd *d, const struct host_info *info)
 	return !generation_equal(&info->active, active);
 }
 
+uint32_t generations_awaited(const struct syncd *d, uint32_t source)
+{
+	struct host_info info = {};
+	uint32_t latest;
+
+	if (!source)
+		return 0;
+	sync_host_info(d->cluster.sync, source, &info);
+	latest = MAX(info.active.number, sync_manifest(d->cluster.sync)->active.number);
+	return latest > d->generations.enforced.number ? latest : 0;
+}
+
 /* ---- Waiting for hosts ----------------------------------------------------------------------- */
 
 /* A command that is answered when a generation is enforced. */

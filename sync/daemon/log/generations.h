@@ -55,6 +55,8 @@ int generations_flip(struct syncd *d, uint32_t number);
 
 /* Returns by how many generations a host lags: at least 1 if its policy is not the cluster's. */
 uint32_t generations_behind(const struct syncd *d, const struct host_info *info);
+/* Returns the generation that the cluster or the host `source` has, if this host lacks it, or 0. */
+uint32_t generations_awaited(const struct syncd *d, uint32_t source);
 
 /* The operation `cluster-takeover`, which makes this host the writer. It first waits until this
  * host has the cluster log entries of all live hosts. */
