@@ -14,23 +14,6 @@
 /* The budget of steps for all searches: a few seconds. */
 #define MAX_WORK 1000000000UL
 
-const char *const lint_kind_names[LINT_KINDS] = {
-	[LINT_NEVER] = "never",
-	[LINT_SHADOWED] = "shadowed",
-	[LINT_REDUNDANT] = "redundant",
-	[LINT_CONFLICT] = "conflict",
-	[LINT_WIDE] = "wide",
-	[LINT_EMPTY] = "empty",
-	[LINT_NAMELESS] = "nameless",
-	[LINT_DNS] = "dns",
-	[LINT_RESOLVER] = "resolver",
-	[LINT_TENANT] = "tenant",
-	[LINT_NO_ADDRESS] = "no-address",
-	[LINT_BYPASS] = "bypass",
-	[LINT_MULTICAST] = "multicast",
-	[LINT_NAT] = "nat",
-};
-
 /* Whether a `from` or `to` list only excludes vports. It then matches all external addresses,
  * too. */
 static bool excludes_only_vports(const struct operand_list *list)
@@ -310,6 +293,7 @@ static int lint_policy(void *data)
 		linter_search(linter, QUERY_NEEDED);
 		linter_check_queries(linter);
 	}
+	linter_find_accepted(linter);
 	lint_groups(linter);
 	lint_unaddressed(linter);
 	lint_local_peers(linter);

@@ -13,6 +13,8 @@ void linter_add_finding(struct linter *linter, enum lint_kind kind, const struct
 	 * for them, and can edit a ClusterNetworkPolicy. */
 	if (place && file_is_followed(place->file) && kind != LINT_RESOLVER && kind != LINT_TENANT)
 		return;
+	if (linter_accepts(linter, kind, name))
+		return;
 	va_start(arguments, format);
 	*list_push(arena, &linter->out->findings) =
 		(struct lint_finding){kind, place, name, arena_vprintf(arena, format, arguments)};
