@@ -160,8 +160,8 @@ static int relax_connection(const struct nlmsghdr *message, void *data)
 }
 
 /* conntrack has kept its entries, but has not seen their bridged segments, and would now take them
- * all for invalid (findings/conntrack-stalls-a-returning-connection.sh). So each entry loses its
- * window check, like that of a connection which conntrack picks up in mid-stream. */
+ * all for invalid, and so stall the connection. So each entry loses its window check, like
+ * that of a connection which conntrack picks up in mid-stream. */
 static int relax_connections(void)
 {
 	struct nlmsghdr *request = NETLINK_REQUEST(NFNL_SUBSYS_CTNETLINK << 8 | IPCTNL_MSG_CT_GET,

@@ -15,7 +15,7 @@ def defined():
     """Returns the pairs (heading of its list, name) of all maps and tables in the sources."""
     found = set()
     for folder in pathlib.Path().iterdir():
-        if folder.name in ("build", "selftests", "findings", ".git") or not folder.is_dir():
+        if folder.name in ("build", "selftests", ".git") or not folder.is_dir():
             continue
         for path in folder.rglob("*.[ch]"):
             text = path.read_text()

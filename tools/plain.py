@@ -13,7 +13,7 @@ from collections import Counter
 from pathlib import Path
 
 EXCEPTIONS = Path("tools/plain.exceptions")
-NOT_PRODUCT = {"build", "findings", "selftests"}
+NOT_PRODUCT = {"build", "selftests"}
 MAX_TERNARIES_PER_1000_LINES = 15
 
 TOKEN = re.compile(r"""/\*[\s\S]*?\*/ | //.* | \#\s*include.* | \#\s*define

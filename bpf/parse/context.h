@@ -26,8 +26,8 @@
 #endif
 
 /* Branch hints. For BPF, clang keeps a conditional jump together with the block that follows it in
- * the source, regardless of any hint (findings/clang-bpf-leaves-cold-code-in-line.sh). The
- * empty statement is such a block for the usual case. It lets clang move the rare case out of
+ * the source, regardless of any hint.
+ * The empty statement is such a block for the usual case. It lets clang move the rare case out of
  * line, though clang does not always do so. */
 #define likely(condition)                        \
 	(__builtin_expect(!!(condition), 1) ? ({ \
@@ -130,8 +130,8 @@ static __always_inline __u32 context_map_entries(void *map)
 /* Copies a constant number of bytes out of a frame, at any alignment. */
 #define context_copy(to, from, bytes) __builtin_memcpy(to, __builtin_assume_aligned(from, 8), bytes)
 
-/* For a copy of more than 192 unaligned bytes, clang 23 would call memcpy(), which BPF lacks
- * (findings/clang-bpf-calls-memcpy-without-a-warning.sh). */
+/* For a copy of more than 192 unaligned bytes, clang 23 would call memcpy(), which BPF lacks, and
+ * gives no warning of that. */
 #define copy_inline(to, from, bytes)  __builtin_memcpy_inline(to, from, bytes)
 
 /* The linear part of the frame. */

@@ -334,6 +334,7 @@ static int read_shape(struct outer_map *outer, const struct bpf_map *map)
 		.value_bytes = bpf_map__value_size(inner),
 		.entries = bpf_map__max_entries(inner),
 		.flags = bpf_map__map_flags(inner),
+		/* Linux 6.1 refuses an inner map that lacks the BTF of its template. */
 		.btf_key = bpf_map__btf_key_type_id(inner),
 		.btf_value = bpf_map__btf_value_type_id(inner),
 	};
