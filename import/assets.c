@@ -11,6 +11,7 @@
 #include "libdfw/model/vports/vport.h"
 #include "policy/language/model.h"
 #include "policy/tag_values.h"
+#include "libdfw/model/policy/tag_spellings.h"
 
 #define PLAIN_KEY "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/"
 
@@ -307,6 +308,7 @@ static bool is_column(const char *name, const char *member)
 static int read_plain_column(struct asset_reader *reader, const char *column, struct asset *asset)
 {
 	json_t *value = json_object_get(reader->row->cells, column);
+	const char *key = column;
 
 	string_set_add(&reader->used, column);
 	if (!reader->columns->ips.nr && (is_column("ip", column) || is_column("ips", column)))
@@ -321,7 +323,9 @@ static int read_plain_column(struct asset_reader *reader, const char *column, st
 			"the column \"%.64s\" cannot be a tag as it is; choose the tags by "
 			"--tag KEY=COLUMN",
 			column);
-	return read_asset_tag(reader, &(struct string_entry){column, column}, false, asset);
+	if (reader->columns->spellings)
+		key = tag_spellings_key(reader->columns->spellings, column);
+	return read_asset_tag(reader, &(struct string_entry){key, column}, false, asset);
 }
 
 /* ---- Rows ------------------------------------------------------------------------------------ */

@@ -7,6 +7,8 @@
 
 #include "common/encoding/table_file.h"
 
+struct tag_spellings;
+
 /* Which columns to use. Their names match regardless of case, and '_' matches a space. In JSON, a
  * name such as "role.slug" leads into objects and arrays. */
 struct asset_columns {
@@ -15,6 +17,8 @@ struct asset_columns {
 	struct string_map lists; /* likewise, for columns with several values between commas */
 	struct string_list ips;
 	const char *network;
+	/* Optional. A column that is a tag of its own name gets the case that the policy tests. */
+	const struct tag_spellings *spellings;
 	/* Without `tags` and `lists`, the columns "ip", "ips" and "network" are the defaults of
 	 * `ips` and `network`, "tags" has whole tags, and any other column is a tag of its name. */
 };

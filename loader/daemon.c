@@ -76,6 +76,7 @@
 #include "common/system/netlink.h"
 #include "common/system/notify.h"
 #include "common/base/clock.h"
+#include "loader/vms/vm_derive.h"
 
 #define TICK_MS	  50 /* polling interval: the datapath does not wake us for each event */
 #define SECOND_MS 1000
@@ -421,6 +422,7 @@ int daemon_start(struct dfwd *d)
 		r = control_open(d);
 	if (r < 0)
 		return r;
+	vm_derive_start(&d->editor);
 	refusal_forget(&d->instance);
 	early_block_update(&d->early_block);
 	become_ready(d);
@@ -663,6 +665,8 @@ static void dfwd_turn(void *data)
 		if (!d->policy_queue.nr && !d->policy_queue.rollout.children.nr)
 			policies_trim(&d->policies);
 		early_block_update(&d->early_block);
+		if (!policy_queue_defers_changes(&d->policy_queue))
+			vm_derive_due(&d->editor);
 		siblings_link(&d->realised);
 		vms_turn(&d->editor);
 		cluster_link_turn(d);
@@ -715,6 +719,7 @@ void daemon_stop(struct dfwd *d)
 	control_close(d);
 	cluster_link_close(d);
 	arena_free(&d->editor.quarantines.arena);
+	vm_derive_stop(&d->editor);
 	captures_close(&d->captures);
 	rule_stats_close(&d->vports, d->realised.policy);
 	flow_rounds_close();

@@ -297,6 +297,7 @@ static void fold_record(struct entries *set, const struct log_entry *entry)
 		return;
 	dict_put(records, entry->key, entry);
 	set->record_changes++;
+	set->inventory_changes += streq(entry->kind, INVENTORY_KIND);
 }
 
 /* Applies an entry to the state. The members that it changes go into `changed`, unless NULL. */

@@ -94,6 +94,8 @@ struct seals {
 	struct digest names[LOG_SEALS_MAX];
 };
 
+#define INVENTORY_KIND "inventory"
+
 struct entries {
 	LIST_OF(struct log_entry *); /* sorted by clock, then by name */
 	size_t bytes;		     /* the sum of their costs */
@@ -101,6 +103,7 @@ struct entries {
 	uint64_t changes;	     /* grows whenever entries come or go */
 	uint64_t drops;		     /* grows whenever entries go */
 	uint64_t record_changes;     /* grows with each change of `records` */
+	uint64_t inventory_changes;  /* those among them that are of INVENTORY_KIND */
 	uint64_t policy_changes;     /* grows when entries about the policy may have come or gone */
 	struct entry_dict names;
 	struct string_set parents; /* the names that some entry has as a parent */

@@ -484,8 +484,10 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_digest(&writer, info->head);
 	put_u8(&writer, info->head_is_covered);
 	put_u64(&writer, info->version);
-	if (info->reads_packed)
+	if (info->reads_packed || info->has_inventory)
 		put_u8(&writer, info->reads_packed);
+	if (info->has_inventory)
+		put_u8(&writer, info->has_inventory);
 	return value_end(&writer, nr);
 }
 
@@ -512,6 +514,8 @@ int host_info_decode(struct slice value, struct host_info *info)
 	get_u64(&reader, &info->version);
 	if (reader_left(&reader))
 		get_u8(&reader, &info->reads_packed);
+	if (reader_left(&reader))
+		get_u8(&reader, &info->has_inventory);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

@@ -409,8 +409,9 @@ struct host_info {
 	struct digest head;	    /* hash of the host's copy of the cluster log */
 	/* The head is no reason to pull: another host advertises it, or the reader has had it. */
 	uint8_t head_is_covered;
-	uint64_t version;     /* rises with each change, and orders reports and registry entries */
-	uint8_t reads_packed; /* it reads log entries with packed members; release 0.7 does not */
+	uint64_t version;      /* rises with each change, and orders reports and registry entries */
+	uint8_t reads_packed;  /* it reads log entries with packed members; release 0.7 does not */
+	uint8_t has_inventory; /* release 0.8 has not */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

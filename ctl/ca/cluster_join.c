@@ -294,6 +294,16 @@ static void note_ended_tokens(const struct invocation *call)
 			"note: this host's tokens have ended; only the cluster's tokens are valid");
 }
 
+static int saved_machines_of(const char *instance, struct arena *arena, struct machine_list *list)
+{
+	_cleanup_db_ struct db *db = NULL;
+	const int r = store_open_vports(instance, &db);
+
+	if (r < 0)
+		return r;
+	return saved_machines_read(db, arena, list);
+}
+
 static void note_replaced_machines(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};

@@ -11,7 +11,6 @@
 #include "ops/policy/revisions.h"
 #include "ops/rpc/instance.h"
 #include "ops/cluster/tokens.h"
-#include "libdfw/store/machines.h"
 #include "libdfw/store/members.h"
 #include "libdfw/store/policies.h"
 #include "ctl/ca/cluster_folder.h"
@@ -79,7 +78,7 @@ static struct group_update adding_all(struct db *db, struct arena *arena,
 /* A host without a policy of its own may have blocks beside a follower's part. */
 static bool has_records(const struct founding_records *records)
 {
-	if (records->policy || records->change.tokens || records->machines.changes.nr)
+	if (records->policy || records->change.tokens)
 		return true;
 	return records->is_enforcing && records->change.groups.nr;
 }
@@ -90,7 +89,6 @@ static int read_records(const char *instance, struct arena *arena, struct foundi
 	struct state_change *change = &records->change;
 	_cleanup_policy_ struct policy *enforced = policy_enforced(instance, 0);
 	_cleanup_db_ struct db *db = NULL;
-	struct machine_list machines;
 	struct host_tokens known;
 	int r = read_policy(instance, arena, &records->policy);
 
@@ -100,13 +98,8 @@ static int read_records(const char *instance, struct arena *arena, struct foundi
 		r = state_db_read(instance, &db);
 	if (r == 0)
 		r = tokens_read(instance, NULL, arena, &known);
-	if (r == 0)
-		r = saved_machines_of(instance, arena, &machines);
 	if (r < 0)
 		return r;
-	records->machines.changes =
-		machine_list_compare(arena, &(struct machine_list){}, &machines);
-	records->machines.who = change->who;
 	records->is_enforcing = records->policy || enforced;
 	for (size_t i = 0; i < members.nr_groups; i++)
 		if (!policy_members_are_followed(enforced, members.groups[i].name))
@@ -214,13 +207,6 @@ enum exit_status founding_sign(const struct invocation *call,
 			call, "change-await",
 			record_encode(awaited_change, &(struct awaited_change){.tokens = true}),
 			NULL);
-	/* The machines come first: a cluster with a policy replaces those of its hosts. */
-	if (records->machines.changes.nr &&
-	    call_operation(call, "machine-publish",
-			   record_encode(machine_changes, &records->machines), NULL) != EXIT_DONE)
-		return command_error("the cluster is made, but lacks this host's machines outside "
-				     "and its policy: "
-				     "add the machines again, and run `dfwctl policy apply`");
 	if (records->policy && sign_policy(call, records->policy, generation) != EXIT_DONE)
 		return EXIT_FAILED;
 	return status;

@@ -6,12 +6,11 @@
  * cluster's signed log. The functions print their errors. */
 
 #include "libdfw/model/policy/generation.h"
-#include "ops/vports/machines.h"
+#include "ops/groups/changes.h"
 #include "ctl/cli/command.h"
 
 struct founding_records {
 	const struct policy_bundle *policy; /* the source files of the active policy, or NULL */
-	struct machine_changes machines;    /* likewise for the machines outside */
 	struct state_change change;	    /* a change that adds all group members and tokens */
 	bool is_enforcing;		    /* the host has a policy, or a follower's part */
 };

@@ -291,21 +291,24 @@ static void keep_followed(struct merge *merge)
 		state_set(merge->restored.db, SETTING_FOLLOWED, followed_part_list, &parts);
 }
 
-/* The present machines outside are newer than those of the backup. */
-static void keep_machines(struct merge *merge)
+/* The present inventory is newer than that of the backup. */
+static void keep_inventory(struct merge *merge)
 {
-	struct machine_list present, saved;
-	struct machine_change_list changes;
+	struct db *db = merge->restored.db, *present = merge->present.db;
+	struct machine_list machines, saved;
+	struct inventory_log log;
 
-	if (!has_intact_table(&merge->present, "settings") ||
-	    saved_machines_read(merge->present.db, &merge->arena, &present) < 0 ||
-	    saved_machines_read(merge->restored.db, &merge->arena, &saved) < 0)
+	if (!has_intact_table(&merge->present, "inventory") ||
+	    !has_intact_table(&merge->present, "inventory_keys") ||
+	    saved_machines_read(present, &merge->arena, &machines) < 0 ||
+	    saved_machines_read(db, &merge->arena, &saved) < 0)
 		return;
-	changes = machine_list_compare(&merge->arena, &saved, &present);
-	if (!changes.nr)
-		return;
-	saved_machines_change(merge->restored.db, &changes);
-	add_to_report(merge, "the machines outside stay as they are on this disk");
+	db_copy_table(db, present, "inventory");
+	db_copy_table(db, present, "inventory_keys");
+	if (state_get(present, SETTING_INVENTORY_LOG, inventory_log, &merge->arena, &log) == 0)
+		state_set(db, SETTING_INVENTORY_LOG, inventory_log, &log);
+	if (!record_equal(machine_list, &saved, &machines))
+		add_to_report(merge, "the machines outside stay as they are on this disk");
 }
 
 static void merge_policies(struct merge *merge)
@@ -423,7 +426,7 @@ static int merge_state_db(struct merge *merge)
 		store_merge_migrated(db, merge->present.db);
 	if (merge->continues) {
 		keep_guards(merge);
-		keep_machines(merge);
+		keep_inventory(merge);
 		keep_table(merge, "members");
 		add_to_report(merge, "blocks and members of groups stay as they are on this disk");
 	}

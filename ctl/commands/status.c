@@ -122,6 +122,9 @@ static void open_lines(struct table *table, const struct host_status *status)
 	list_for_each (vm, &status->dfwd.overridden) {
 		table_line(table, "warning", COLOR_YELLOW, "VM %s: %s", vm->key, vm->value);
 	}
+	list_for_each (vm, &status->dfwd.lost_changes) {
+		table_line(table, "warning", COLOR_YELLOW, "%s: %s", vm->key, vm->value);
+	}
 	list_for_each (vm, &status->dfwd.missed) {
 		table_line(table, "warning", COLOR_YELLOW, "VM %s: %s", vm->key, vm->value);
 	}

@@ -27,10 +27,34 @@ static void note_mac(struct nic_dict *by_mac, struct nic *nic)
 	}
 }
 
-static void list_nics(struct vport_pass *pass)
+/* Whether the NIC is that of the locked copy which a migration to another cluster has left. */
+static bool is_left_copy(const struct vport_pass *pass, const struct nic *nic)
 {
+	const struct wanted_vport *wanted = &nic->wanted;
+
+	return wanted->migrates && !wanted->may_have_migrated && !nic_runs_here(nic) &&
+	       !dict_has(&pass->here->by_id, wanted->id);
+}
+
+/* Such a copy must not take the vport of its VM, if that returns under another id. */
+static void find_same_macs(struct vport_pass *pass)
+{
+	_cleanup_dict_ struct string_set copied = {};
 	_cleanup_dict_ struct nic_dict by_mac = {};
 
+	dict_for_each (nic, &pass->nics) {
+		if (is_left_copy(pass, nic))
+			string_set_add(&copied, dict_key(nic));
+		else
+			note_mac(&by_mac, nic);
+	}
+	dict_for_each_key (id, &copied)
+		if (dict_has(&by_mac, first_mac(&dict_get(&pass->nics, id)->wanted.settings)))
+			dict_remove(&pass->nics, id);
+}
+
+static void list_nics(struct vport_pass *pass)
+{
 	dict_for_each (object, &pass->follow->objects) {
 		if (object->given.guest)
 			string_set_add(&pass->guests, object->given.guest);
@@ -45,7 +69,6 @@ static void list_nics(struct vport_pass *pass)
 			if (object->unreadable)
 				nic->wanted.fault = "its object cannot be read";
 			dict_put(&pass->nics, wanted->id, nic);
-			note_mac(&by_mac, nic);
 		}
 	}
 }
@@ -324,6 +347,7 @@ static int reconcile_from_list(struct vport_pass *pass)
 		failure_forget();
 	clusters_choose_ids(pass);
 	arrivals_update(pass);
+	find_same_macs(pass);
 	guest_addresses_assign(pass);
 	/* Deletions come first, since other vports may need the addresses. */
 	if (!follow->one_guest)
@@ -389,6 +413,7 @@ int follow_propose(struct follow *follow)
 	r = vport_index_read_local(follow, pass.here);
 	if (r < 0)
 		return r;
+	find_same_macs(&pass);
 	guest_addresses_assign(&pass);
 	return visit_nics(&pass, nic_propose);
 }

@@ -94,6 +94,11 @@ struct audited_request audit_begin(const char *operation, const struct rpc_reque
 	return audited;
 }
 
+void audit_replace_arguments(struct audited_request *audited, const json_t *arguments)
+{
+	audited->entry.arguments = logged_arguments(&audited->arena, arguments);
+}
+
 static const char *setting_text(struct arena *arena, const json_t *value)
 {
 	_cleanup_free_ char *text = NULL;

@@ -30,6 +30,8 @@ struct audited_request {
 
 /* Begins the entry for a request. Long arguments are shortened. */
 struct audited_request audit_begin(const char *operation, const struct rpc_request *request);
+/* Lets the entry have other arguments than its request. */
+void audit_replace_arguments(struct audited_request *audited, const json_t *arguments);
 /* Adds the old and new value of each setting that differs between two JSON objects. */
 void audit_add_changes(struct audited_request *audited, json_t *before, json_t *after);
 

@@ -1,53 +1,80 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads and writes the machines outside in state.db. */
+/* Reads and writes the machines outside in the inventory of state.db. */
 #include "libdfw/store/machines.h"
 #include "common/base/log.h"
 #include "libdfw/store/vports.h"
 
 int saved_machines_read(struct db *db, struct arena *arena, struct machine_list *list)
 {
-	_cleanup_query_ struct db_query query = {};
+	_cleanup_query_ struct db_query query = saved_facts_below(db, INDEX_MACHINE);
+	struct facts facts;
 
 	*list = (struct machine_list){};
-	if (db)
-		query = db_query(db, "SELECT value FROM settings WHERE key GLOB '" POLICY_MACHINE
-				     "*' ORDER BY key");
-	while (db_next(&query))
-		db_record(&query, 0, machine, arena, list_push(arena, list));
+	while (saved_facts_next(&query, arena, &facts)) {
+		const struct machine *machine = machine_of_facts(arena, &facts);
+
+		if (machine)
+			*list_push(arena, list) = *machine;
+	}
 	if (query.error < 0)
 		return fail(-EIO, "cannot read the machines outside: %s",
 			    failure_text(query.error));
-	list_for_each (machine, list) {
-		const int r = machine_check(machine);
-
-		if (r < 0)
-			return fail(-EBADMSG, STATE_DB_FILE " is damaged: %s", failure_text(r));
-	}
 	return 0;
 }
 
-int saved_machines_of(const char *instance, struct arena *arena, struct machine_list *list)
+const char *saved_machine_id(struct db *db, struct arena *arena, const char *name)
 {
-	_cleanup_db_ struct db *db = NULL;
-	const int r = store_open_vports(instance, &db);
+	const struct string_list ids =
+		saved_facts_find(db, arena, arena_printf(arena, INDEX_MACHINE "%s", name), 1);
 
-	if (r < 0)
-		return r;
-	return saved_machines_read(db, arena, list);
+	return ids.nr ? ids.items[0] : NULL;
 }
 
-void saved_machines_change(struct db *db, const struct machine_change_list *changes)
+struct machine *saved_machine(struct db *db, struct arena *arena, const char *name)
 {
-	list_for_each (change, changes) {
-		char key[DFW_VPORT_NAME_LEN];
+	const char *id = saved_machine_id(db, arena, name);
+	struct facts facts = {};
 
-		snprintf(key, sizeof(key), POLICY_MACHINE "%s", change->name);
-		if (change->after)
-			state_set(db, key, machine, change->after);
-		else
-			state_unset(db, key);
-	}
-	state_db_count_change(db);
+	if (id)
+		facts = saved_facts(db, arena, id);
+	return machine_of_facts(arena, &facts);
+}
+
+static struct string_map changed_values(struct arena *arena, const struct machine_change *change,
+					const struct facts *facts)
+{
+	const struct string_map before = machine_as_facts(arena, change->before, facts);
+	const struct string_map after = machine_as_facts(arena, change->after, facts);
+	struct string_map values = {};
+
+	list_for_each (value, &before)
+		if (!string_map_get(&after, value->key))
+			list_push(arena, &values)->key = value->key;
+	list_for_each (value, &after)
+		if (!streq(facts_value(facts, value->key), value->value))
+			*list_push(arena, &values) = *value;
+	return values;
+}
+
+void saved_machine_write(struct fact_writer *writer, const struct machine_change *change)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *id = saved_machine_id(writer->db, &arena, change->name);
+	struct string_map values = {};
+	struct facts facts;
+
+	if (!id)
+		id = fact_writer_new_id(writer,
+					arena_printf(&arena, POLICY_MACHINE "%s", change->name));
+	facts = saved_facts(writer->db, &arena, id);
+	if (change->before && change->after)
+		values = changed_values(&arena, change, &facts);
+	else if (change->after)
+		values = machine_as_facts(&arena, change->after, &(struct facts){});
+	/* A new machine must not get a change that has crossed with its namesake's deletion. */
+	if (!change->after || (!change->before && facts.nr))
+		list_push(&arena, &values)->key = FACT_CLEARS;
+	fact_writer_put(writer, id, &values, fact_writer_stamp(writer));
 }
 
 int saved_machine_conflict(struct db *db, const char *name, struct arena *arena,

@@ -2,18 +2,19 @@
 #ifndef DFW_STORE_MACHINES_H
 #define DFW_STORE_MACHINES_H
 
-/* The machines outside in state.db. Each is a row of the table `settings`. */
+/* The machines outside in state.db. Each is a record of the inventory. */
 
 #include "libdfw/model/vports/claims.h"
-#include "libdfw/model/vports/machines.h"
-#include "libdfw/store/state_db.h"
+#include "libdfw/store/facts.h"
 
 /* Reads all machines, sorted by name. A NULL `db` has none. Returns 0 or fail(). */
 int saved_machines_read(struct db *db, struct arena *arena, struct machine_list *list);
-/* Likewise, from the database of an instance. */
-int saved_machines_of(const char *instance, struct arena *arena, struct machine_list *list);
-/* Writes the changes, within a transaction whose commit reports any error. */
-void saved_machines_change(struct db *db, const struct machine_change_list *changes);
+/* Returns the id of the record of the machine with this name, or NULL. */
+const char *saved_machine_id(struct db *db, struct arena *arena, const char *name);
+/* Returns the machine with this name, or NULL. */
+struct machine *saved_machine(struct db *db, struct arena *arena, const char *name);
+/* Writes the facts of a change. Its `before` is a result of saved_machine(). */
+void saved_machine_write(struct fact_writer *writer, const struct machine_change *change);
 
 struct machine_vports {
 	LIST_OF(struct policy_vport);

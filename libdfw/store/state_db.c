@@ -14,9 +14,9 @@
 #include "libdfw/store/migrations/migrations.h"
 #include "libdfw/store/schema.h"
 #include "libdfw/store/state_db.h"
+#include "libdfw/store/vports.h"
 
-#define LOCK_WAIT_MS	30000
-#define SETTING_CHANGES "changes"
+#define LOCK_WAIT_MS 30000
 
 static bool is_missing(const char *directory, const char *file)
 {
@@ -43,22 +43,6 @@ static int check_not_lost(const char *directory)
 }
 
 /* Returns the number of changes that the database has counted; 0 if it cannot be read. */
-static int64_t read_changes(struct db *db)
-{
-	_cleanup_arena_ struct arena arena = {};
-	int64_t changes;
-
-	state_get(db, SETTING_CHANGES, i64, &arena, &changes);
-	return changes;
-}
-
-void state_db_count_change(struct db *db)
-{
-	const int64_t changes = read_changes(db) + 1;
-
-	state_set(db, SETTING_CHANGES, i64, &changes);
-}
-
 /* Writes the number of changes to STATE_DB_MARK beside the database at `path`.
  * The marker file needs no fsync: it is written after the commit is durable, so a power failure
  * leaves at most an older number. It is overwritten in place, which works on a full disk. */
@@ -70,7 +54,7 @@ static void state_db_mark(struct db *db, const char *path)
 				      O_WRONLY | O_CLOEXEC | O_NOFOLLOW);
 
 	if (fd >= 0)
-		dprintf(fd, "%20" PRId64 "\n", read_changes(db));
+		dprintf(fd, "%20" PRId64 "\n", state_db_changes(db));
 }
 
 const struct db_format state_db_format = {
@@ -91,7 +75,7 @@ int state_db_check_mark(const char *directory, struct db *db)
 
 	if (file_read(path_in(directory, STATE_DB_MARK, path), 32, &text, &bytes) < 0)
 		return 0;
-	if (strtoll(text, NULL, 10) <= read_changes(db))
+	if (strtoll(text, NULL, 10) <= state_db_changes(db))
 		return 0;
 	return fail(-ESTALE,
 		    "%s/" STATE_DB_FILE
@@ -170,4 +154,13 @@ int state_db_read(const char *instance, struct db **db)
 
 	snprintf(directory, sizeof(directory), CONTROL_STATE_DIR "/%s", instance);
 	return state_db_read_at(directory, db);
+}
+
+int store_open_vports(const char *instance, struct db **db)
+{
+	const int r = state_db_read(instance, db);
+
+	if (r == -ENOENT)
+		return 0;
+	return r;
 }

@@ -40,6 +40,8 @@ int state_db_read(const char *instance, struct db **db);
 /* Counts the current transaction as a change whose loss must not go unnoticed: one of this host's
  * vports, uplinks, guards, active policy, members of groups or tokens. */
 void state_db_count_change(struct db *db);
+/* Returns the number of such changes. */
+int64_t state_db_changes(struct db *db);
 /* Returns -ESTALE by fail() if the database lacks changes that STATE_DB_MARK has counted. */
 int state_db_check_mark(const char *directory, struct db *db);
 

@@ -1,7 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes, indexes and reads the vports in state.db. */
-#include <time.h>
-
 #include "policy/tag_values.h"
 #include "libdfw/store/vports.h"
 #include "common/base/addr.h"
@@ -90,105 +88,13 @@ static void list_vm_keys(const json_t *vport, struct string_set *keys)
 		add_key(keys, KEY_VM "%s" KEY_END, id);
 }
 
-/* ---- Remembering a vport that goes ----------------------------------------------------------- */
-
-static const char *first_mac_of(const json_t *vport)
-{
-	return string_or(json_string_value(json_array_get(json_object_get(vport, "macs"), 0)), "");
-}
-
-static int64_t oldest_kept(void)
-{
-	return time(NULL) - VM_RECORD_DAYS * 86400L;
-}
-
-static bool is_trusted_entry(const json_t *entry)
-{
-	return !json_is_true(json_object_get(entry, "plain")) &&
-	       !json_is_true(json_object_get(entry, "revoked"));
-}
-
-/* Any host can make this one prepare a vport that is `arriving`. */
-static bool is_worth_remembering(const json_t *entry)
-{
-	_cleanup_arena_ struct arena arena = {};
-	_cleanup_spec_ struct vport_spec *spec = NULL;
-	struct vm_record record;
-
-	if (spec_from_json(entry, &spec) < 0 || spec->arriving || spec_is_host(spec))
-		return false;
-	record = vm_record_of(&arena, spec);
-	if (spec->pattern[0] || json_is_true(json_object_get(entry, "by_pattern")))
-		return record.version != 0;
-	return vm_record_is_used(&record);
-}
-
-/* The host with the most rows loses its oldest, so that none can push out another's. */
-static void limit_former_vports(struct db *db)
-{
-	int64_t nr = 0;
-
-	db_get_int(db, &nr, "SELECT count(*) FROM former_vports");
-	if (nr <= FORMER_VPORTS_MAX)
-		return;
-	log_warning(
-		"more than %d vports are gone within %d days; the settings of some are forgotten",
-		FORMER_VPORTS_MAX, VM_RECORD_DAYS);
-	db_run(db, "DELETE FROM former_vports WHERE rowid IN (SELECT rowid FROM former_vports"
-		   " WHERE host = (SELECT host FROM former_vports GROUP BY host"
-		   " ORDER BY count(*) DESC LIMIT 1) ORDER BY rowid LIMIT 1000)");
-}
-
-/* While a vport changes hosts, a row may have an older record than one that was there before. */
-#define VERSION_OF(entry) "coalesce(json_extract(" entry ", '$.record.version'), 0)"
-
-/* Remembers the row, unless the vport stays with the MAC `next_mac`, or has only changed hosts.
- * `next_mac` is NULL for a row that is deleted. */
-static void remember_row(struct db *db, bool remote, const char *handle, const char *next_mac)
-{
-	_cleanup_arena_ struct arena arena = {};
-	_cleanup_query_ struct db_query query = db_query(
-		db,
-		"WITH sound AS NOT MATERIALIZED (SELECT remote, handle, host,"
-		" iif(json_valid(entry), entry, '{}') AS entry FROM vports)"
-		" SELECT entry, host FROM sound AS v WHERE remote = ?1 AND handle = ?2"
-		" AND coalesce(json_extract(entry, '$.macs[0]'), '') IS NOT ?3"
-		" AND NOT (?3 IS NULL AND EXISTS (SELECT 1 FROM sound WHERE remote = 1 - ?1"
-		" AND handle = json_extract(v.entry, iif(?1, '$.name', '$.uuid'))"
-		" AND json_extract(entry, '$.uuid') = json_extract(v.entry, '$.uuid')"
-		" AND " VERSION_OF("entry") " >= " VERSION_OF(
-			"v.entry") " AND json_extract(entry, '$.arriving') IS NOT 1))",
-		DB_INT(remote), DB_TEXT(handle), DB_TEXT(next_mac));
-	const char *host;
-	struct vm_nic nic;
-	json_t *entry;
-
-	if (!db_next(&query) || db_record(&query, 0, json, &arena, &entry) < 0)
-		return;
-	host = arena_strdup(&arena, db_text(&query, 1));
-	db_query_end(&query);
-	if (!is_worth_remembering(entry))
-		return;
-	nic = vm_nic_of_json(&arena, entry);
-	db_run(db,
-	       "REPLACE INTO former_vports SELECT ?1, ?2, ?3, ?4, ?5, ?6, ?7 WHERE NOT EXISTS"
-	       " (SELECT 1 FROM former_vports WHERE uuid = ?3 AND mac = ?4"
-	       " AND " VERSION_OF("entry") " > " VERSION_OF("?7") ")",
-	       DB_TEXT(nic.vm_id), DB_TEXT(nic.vm), DB_TEXT(json_text(entry, "uuid")),
-	       DB_TEXT(first_mac_of(entry)), DB_TEXT(host), DB_INT(time(NULL)),
-	       DB_RECORD(json, &entry));
-	db_run(db, "DELETE FROM former_vports WHERE gone < ?", DB_INT(oldest_kept()));
-	limit_former_vports(db);
-}
+/* ---- Writing --------------------------------------------------------------------------------- */
 
 static void delete_row(struct db *db, bool remote, const char *handle)
 {
-	remember_row(db, remote, handle, NULL);
 	db_run(db, "DELETE FROM vports WHERE remote = ? AND handle = ?", DB_INT(remote),
 	       DB_TEXT(handle));
 }
-
-/* ---- Writing --------------------------------------------------------------------------------- */
 
 /* Updates the vport's keys in the search index. Unchanged keys are not rewritten, since each would
  * cost a page of the write-ahead log. */
@@ -217,13 +123,6 @@ static void put_row(struct db *db, const char *handle, const char *host, json_t 
 	const bool remote = host[0] != '\0';
 	int64_t id;
 
-	remember_row(db, remote, handle, first_mac_of(json));
-	if (is_trusted_entry(json) && !json_is_true(json_object_get(json, "arriving")))
-		db_run(db,
-		       "DELETE FROM former_vports WHERE uuid = ? AND mac = ?"
-		       " AND " VERSION_OF("entry") " <= ?",
-		       DB_TEXT(json_text(json, "uuid")), DB_TEXT(first_mac_of(json)),
-		       DB_INT(json_number(json_object_get(json, "record"), "version")));
 	db_run(db,
 	       "INSERT INTO vports (remote, handle, host, entry) VALUES (?1, ?2, ?3, ?4) "
 	       "ON CONFLICT DO UPDATE SET host = ?3, entry = ?4",
@@ -450,15 +349,6 @@ void select_by_operands(struct vport_selection *selection, const struct policy *
 #define SELECT_VPORTS "SELECT entry, host, id FROM vports "
 enum { COLUMN_ENTRY, COLUMN_HOST, COLUMN_NUMBER };
 
-int store_open_vports(const char *instance, struct db **db)
-{
-	const int r = state_db_read(instance, db);
-
-	if (r == -ENOENT)
-		return 0;
-	return r;
-}
-
 /* The keys `k` that begin with one of a list of prefixes. No UTF-8 text has the byte 0xff, so
  * PREFIX || 0xff is an upper bound. */
 #define MATCHING_KEYS                                   \
@@ -532,7 +422,8 @@ struct vm_nics store_select_nics(struct db *db, struct arena *arena,
 
 		if (cursor.host)
 			nic.host = arena_strdup(arena, cursor.host);
-		nic.on_old_host = cursor.host && !cursor.has_record;
+		nic.on_old_host = cursor.on_old_host;
+		nic.by_pattern = cursor.by_pattern;
 		*list_push(arena, &nics) = nic;
 	}
 	return nics;
@@ -573,8 +464,11 @@ bool vport_cursor_next(struct vport_cursor *cursor)
 		return false;
 	}
 	cursor->liveness = liveness_of(entry);
-	cursor->is_trusted = is_trusted_entry(entry);
-	cursor->has_record = json_object_get(entry, "record");
+	cursor->is_trusted = !json_is_true(json_object_get(entry, "plain")) &&
+			     !json_is_true(json_object_get(entry, "revoked"));
+	cursor->on_old_host = json_is_true(json_object_get(entry, "old_host"));
+	cursor->by_pattern =
+		cursor->spec->pattern[0] || json_is_true(json_object_get(entry, "by_pattern"));
 	cursor->host = db_text(query, COLUMN_HOST);
 	if (cursor->host[0])
 		spec_derive_spaces(cursor->spec, cursor->host);
@@ -599,6 +493,17 @@ int store_get_vport(struct db *db, const char *name, struct vport_spec **spec)
 	vport_cursor_next(&cursor);
 	*spec = TAKE_PTR(cursor.spec);
 	return cursor.query.error;
+}
+
+int store_get_newer_vport(struct db *db, struct arena *arena, const char *uuid, uint32_t version,
+			  json_t **entry)
+{
+	if (!db)
+		return -ENOENT;
+	return db_get_record(db, json, arena, entry,
+			     "SELECT entry FROM vports WHERE remote = 1 AND handle = ?"
+			     " AND iif(json_valid(entry), entry ->> '$.record.version', 0) > ?",
+			     DB_TEXT(uuid), DB_INT(version));
 }
 
 int store_vport_names(struct db *db, struct arena *arena, struct string_list *names)
@@ -754,52 +659,6 @@ struct vport_cursor store_migrated_vports(struct db *db)
 int64_t vport_cursor_number(struct vport_cursor *cursor)
 {
 	return db_int(&cursor->query, COLUMN_NUMBER);
-}
-
-/* ---- Former vports --------------------------------------------------------------------------- */
-
-struct vport_cursor store_former_vports(struct db *db, const char *vm_id)
-{
-	return (struct vport_cursor){
-		.query = db_query(db,
-				  "SELECT entry, host, rowid FROM former_vports"
-				  " WHERE vm_id = ? AND gone >= ? ORDER BY rowid",
-				  DB_TEXT(vm_id), DB_INT(oldest_kept()))};
-}
-
-static struct string_list read_texts(struct db_query query, struct arena *arena)
-{
-	struct string_list texts = {};
-
-	while (db_next(&query))
-		*list_push(arena, &texts) = arena_strdup(arena, db_text(&query, 0));
-	db_query_end(&query);
-	return texts;
-}
-
-struct string_list store_reused_ids(struct db *db, struct arena *arena, size_t max)
-{
-	return read_texts(db_query(db,
-				   "SELECT DISTINCT vm_id FROM former_vports WHERE gone >= ?1"
-				   " AND EXISTS (SELECT 1 FROM vport_keys WHERE key IN"
-				   " ('" KEY_VM "' || vm_id || ?2, '" KEY_VM "' || vm || ?2,"
-				   " '" KEY_NAME "' || vm || ?2)) ORDER BY gone DESC LIMIT ?3",
-				   DB_INT(oldest_kept()), DB_TEXT(KEY_END), DB_INT(max)),
-			  arena);
-}
-
-struct string_list store_former_ids(struct db *db, struct arena *arena, const char *name)
-{
-	return read_texts(db_query(db,
-				   "SELECT DISTINCT vm_id FROM former_vports"
-				   " WHERE ? IN (vm_id, vm) ORDER BY vm_id",
-				   DB_TEXT(name)),
-			  arena);
-}
-
-void store_forget_vm(struct db *db, const char *vm_id)
-{
-	db_run(db, "DELETE FROM former_vports WHERE vm_id = ?", DB_TEXT(vm_id));
 }
 
 /* ---- Whole tables ---------------------------------------------------------------------------- */

@@ -91,8 +91,9 @@ struct vport_cursor {
 	struct vport_spec *spec; /* the current vport; the caller may keep it by TAKE_PTR() */
 	const char *host;	 /* NULL: this host */
 	enum liveness liveness;
-	bool is_trusted; /* it is this host's, or that of a host with the operator role */
-	bool has_record; /* false: release 0.7 has described it */
+	bool is_trusted;  /* it is this host's, or that of a host with the operator role */
+	bool on_old_host; /* its host runs release 0.8 */
+	bool by_pattern;  /* the configuration of its host has made it */
 };
 
 #define _cleanup_cursor_ _cleanup_(vport_cursor_close)
@@ -107,6 +108,10 @@ void vport_cursor_close(struct vport_cursor *cursor);
 
 /* Reads one vport of this host. *spec is NULL if there is none; otherwise the caller frees it. */
 int store_get_vport(struct db *db, const char *name, struct vport_spec **spec);
+/* Reads the JSON of another host's vport, if its record's version is above this one. Returns 0,
+ * -ENOENT without a message, or an error of <db.h>. */
+int store_get_newer_vport(struct db *db, struct arena *arena, const char *uuid, uint32_t version,
+			  json_t **entry);
 /* Returns the selected vports as NICs. An error, or a NULL `db`, leaves some out. */
 struct vm_nics store_select_nics(struct db *db, struct arena *arena,
 				 const struct vport_selection *selection);
@@ -148,21 +153,6 @@ void store_remove_migrated(struct db *db, int64_t number);
 struct vport_cursor store_migrated_vports(struct db *db);
 /* Returns the number of the migrated vport at the cursor. */
 int64_t vport_cursor_number(struct vport_cursor *cursor);
-
-/* ---- Former vports --------------------------------------------------------------------------- */
-
-/* A vport of any host that is deleted, or gets another MAC, is remembered if an operator has set
- * something in its record. That lasts VM_RECORD_DAYS, for so many vports at most: */
-#define FORMER_VPORTS_MAX 65536
-
-/* Selects the former vports of the VM with this id, the oldest first. */
-struct vport_cursor store_former_vports(struct db *db, const char *vm_id);
-/* Lists the ids that have both a former and a present vport, `max` at most. */
-struct string_list store_reused_ids(struct db *db, struct arena *arena, size_t max);
-/* Lists the ids of the former vports' VMs that have this name or id. */
-struct string_list store_former_ids(struct db *db, struct arena *arena, const char *name);
-/* Within a transaction: deletes the former vports of a VM. */
-void store_forget_vm(struct db *db, const char *vm_id);
 
 /* ---- Whole tables ---------------------------------------------------------------------------- */
 

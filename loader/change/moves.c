@@ -35,6 +35,7 @@
 #include "loader/change/vport_editor.h"
 #include "loader/vms/privileges.h"
 #include "loader/vms/vm_records.h"
+#include "libdfw/model/vports/vm.h"
 
 #define RULES_WAIT_S 120 /* see flow_awaits_rules() */
 /* A trunk may have thousands of VLANs, and their announcements must not delay other VMs. */

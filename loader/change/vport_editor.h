@@ -33,6 +33,14 @@ struct vport_editor {
 	struct cluster_endpoints endpoints;
 
 	struct quarantines quarantines;
+	/* For loader/vms/vm_derive.c. VMs are known by their ids. */
+	struct {
+		struct string_set due;	    /* their records have changed */
+		DICT_OF(char) failed;	    /* why their vports lack such a change */
+		struct string_set suspects; /* they may miss a setting that the inventory has */
+		uint64_t retry_ns;
+		bool machines_unsaved; /* the machines in force are newer than state.db's */
+	} inventory;
 	bool cluster_member; /* dfwsyncd says that this host is in a cluster */
 };
 

@@ -111,16 +111,16 @@ static void keep_platforms_vm(struct vport_spec *spec, const struct vport *old)
 	strcpy(spec->vm_id, old->spec->vm_id);
 }
 
-static int read_vport_entry(const struct vports *vports, const struct vport_document *entry,
+static int read_vport_entry(const struct vports *vports, const char *name, const json_t *json,
 			    struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = must_have(spec_new());
-	int r = spec_set_name(read, entry->name);
+	int r = spec_set_name(read, name);
 
 	if (r == 0)
 		r = copy_follower_tags(read, vports_find(vports, read->name));
 	if (r == 0)
-		r = spec_read(read, entry->json);
+		r = spec_read(read, json);
 	if (r < 0)
 		return r;
 	if (!read->dev[0] && !read->nr_macs)
@@ -264,14 +264,21 @@ static int fail_in_entry(int r, const struct vport_document_list *documents, siz
 /* Reads all entries, and derives each vport from its VM's record as the list leaves that. */
 static int read_entries(const struct vport_document_list *documents, struct vm_entries *entries)
 {
+	struct given_tags tags = {.policy = entries->editor->realised->policy,
+				  .arena = &entries->arena};
+	const struct vports *vports = entries->editor->vports;
+
 	for (size_t i = 0; i < documents->nr; i++) {
 		struct vm_entry *entry = list_push(&entries->arena, entries);
-		const int r = read_vport_entry(entries->editor->vports, &documents->items[i],
-					       &entry->spec);
+		const char *name = documents->items[i].name;
+		int r;
 
+		entry->json = documents->items[i].json;
+		r = vm_entry_read_tags(&tags, vports, name, &entry->json);
+		if (r == 0)
+			r = read_vport_entry(vports, name, entry->json, &entry->spec);
 		if (r < 0)
 			return fail_in_entry(r, documents, i);
-		entry->json = documents->items[i].json;
 	}
 	vm_entries_plan(entries);
 	for (size_t i = 0; i < documents->nr; i++) {

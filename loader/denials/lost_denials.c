@@ -290,18 +290,12 @@ static void add_changed_vports(struct comparison *comparison, const struct propo
 
 static void add_changed_machines(struct comparison *comparison, const struct machine_set *after)
 {
-	const struct machine_set *before = comparison->realised->remote.machines;
+	if (!after)
+		return;
+	dict_for_each (was, &after->replaced) {
+		const struct remote_vport *now = machine_set_find(after, was->uuid);
 
-	for (size_t i = 0; after && i < machine_set_size(before); i++) {
-		const struct machine *was = &before->records.items[i];
-		const struct machine *now = machine_list_find(&after->records, was->name);
-		const struct policy_vport *vport = &before->vports.items[i]->vport;
-
-		if (!now)
-			add_retagged(comparison, vport, NULL);
-		else if (!record_equal(machine, was, now))
-			add_retagged(comparison, vport,
-				     &after->vports.items[now - after->records.items]->vport);
+		add_retagged(comparison, &was->vport, now ? &now->vport : NULL);
 	}
 }
 

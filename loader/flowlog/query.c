@@ -55,11 +55,8 @@ static void index_copy(struct logged_vport *vport, void *data)
 static void copy_machines(struct cluster_copy *copy, struct arena *arena,
 			  const struct machine_set *set)
 {
-	struct machine_list records;
-
-	record_copy(machine_list, arena, &records, &set->records);
-	list_for_each (record, &records)
-		*list_push(arena, &copy->machines) = machine_as_vport(arena, record);
+	list_for_each (machine, &set->vports)
+		*list_push(arena, &copy->machines) = machine_vport_copy(arena, &(*machine)->vport);
 	list_for_each (machine, &copy->machines)
 		for (size_t i = 0; i < machine->nr_addresses; i++) {
 			const struct space_address key = {machine->addresses[i],

@@ -1,13 +1,13 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Checks changes of the machines outside, saves them, and applies them to the groups. */
+/* Checks changes of the machines outside, and applies them to the groups. */
 #include "loader/outside/machines.h"
 #include "common/base/addr.h"
 #include "libdfw/model/etag.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/store/machines.h"
 #include "loader/change/vport_editor.h"
-#include "loader/denials/change_gate.h"
-#include "loader/realise/save.h"
+#include "loader/state/vports.h"
+#include "loader/vms/given_tags.h"
 
 int machines_open(struct realised *realised)
 {
@@ -101,14 +101,29 @@ static int apply_settings(struct arena *arena, struct machine *machine,
 	return machine_check(machine);
 }
 
+static int read_given_tags(struct given_tags *tags, const struct machine *machine,
+			   struct machine_settings *settings)
+{
+	const struct policy_vport present = machine_as_vport(tags->arena, machine);
+	const json_t *request = arena_take_json(
+		tags->arena, value_encode_request(&type_machine_settings, settings));
+	const int r = given_tags_read(tags, &present, &request);
+
+	if (r < 0)
+		return fail_invalid("machine \"%.80s\": %s", machine->name, failure_text(r));
+	return record_decode(machine_settings, request, tags->arena, settings);
+}
+
 /* Sets change->after. */
-static int apply_edit(struct arena *arena, const struct machine_edit *edit,
+static int apply_edit(struct given_tags *tags, const struct machine_edit *edit,
 		      struct machine_change *change)
 {
+	struct machine_settings settings = edit->settings;
 	_cleanup_json_ json_t *present = NULL;
+	struct arena *arena = tags->arena;
 	int r;
 
-	if (change->before)
+	if (change->before && edit->if_match)
 		present = record_encode(machine, change->before);
 	r = etag_check(edit->if_match, present);
 	if (r < 0)
@@ -123,7 +138,10 @@ static int apply_edit(struct arena *arena, const struct machine_edit *edit,
 	change->after->name = change->name;
 	if (change->before)
 		*change->after = *change->before;
-	return apply_settings(arena, change->after, &edit->settings);
+	r = read_given_tags(tags, change->after, &settings);
+	if (r < 0)
+		return r;
+	return apply_settings(arena, change->after, &settings);
 }
 
 /* Begins the text of the failure `r` with the place of the edit, if it has one. */
@@ -138,7 +156,8 @@ static int at_place(const struct machine_edit *edit, int r)
 
 struct machine_plan {
 	struct arena *arena;
-	const struct machine_list *before;
+	const struct realised *realised;
+	struct given_tags *tags;
 	struct machine_change_list changes;
 	struct hash_table edits; /* maps the name of a machine to its struct machine_edit */
 };
@@ -150,8 +169,8 @@ static int plan_edit(struct machine_plan *plan, struct machine_edit *edit)
 
 	if (hash_table_add_name(plan->arena, &plan->edits, change.name, edit) != edit)
 		return fail_invalid("machine %.80s is given twice", change.name);
-	change.before = (struct machine *)machine_list_find(plan->before, change.name);
-	r = apply_edit(plan->arena, edit, &change);
+	change.before = saved_machine(plan->realised->instance->db, plan->arena, change.name);
+	r = apply_edit(plan->tags, edit, &change);
 	if (r == 0 && !record_equal(optional_machine, &change.before, &change.after))
 		*list_push(plan->arena, &plan->changes) = change;
 	return r;
@@ -161,15 +180,13 @@ static int plan_edit(struct machine_plan *plan, struct machine_edit *edit)
 static bool had_address(const struct machine_plan *plan, const struct policy_vport *machine,
 			const struct dfw_addr *address)
 {
-	const struct machine *old =
-		machine_list_find(plan->before, machine_plain_name(machine->name));
-	struct policy_vport before;
+	const struct remote_vport *old;
+	uint8_t uuid[16];
 
-	if (!old)
-		return false;
-	before = machine_as_vport(plan->arena, old);
-	return vports_meet(&before, machine) &&
-	       addr_listed(before.addresses, before.nr_addresses, address);
+	machine_uuid(machine_plain_name(machine->name), uuid);
+	old = machine_set_find(plan->realised->remote.machines, uuid);
+	return old && vports_meet(&old->vport, machine) &&
+	       addr_listed(old->vport.addresses, old->vport.nr_addresses, address);
 }
 
 static int check_candidate(const struct machine_plan *plan, const struct candidate *candidate)
@@ -194,9 +211,9 @@ static int check_candidate(const struct machine_plan *plan, const struct candida
 }
 
 /* Refuses a new address of a machine that would not count for it. */
-static int check_new_addresses(const struct machine_plan *plan, const struct realised *realised,
-			       struct machine_set *after)
+static int check_new_addresses(const struct machine_plan *plan, struct machine_set *after)
 {
+	const struct realised *realised = plan->realised;
 	const struct vports *own = realised->vports;
 	const struct vport_spec **specs =
 		arena_new(plan->arena, const struct vport_spec *, own->nr);
@@ -216,89 +233,70 @@ static int check_new_addresses(const struct machine_plan *plan, const struct rea
 	return r;
 }
 
-int machines_plan(const struct vport_editor *editor, struct arena *arena,
-		  const struct machine_apply_arguments *arguments,
-		  struct machine_change_list *changes, struct machine_list *after)
+static bool changes_addresses(const struct machine_change_list *changes)
 {
-	struct machine_plan plan = {arena, .before = &editor->realised->remote.machines->records};
-	_cleanup_machine_set_ struct machine_set *set = NULL;
-	struct force force = arguments->options.force;
-	int r;
+	list_for_each (change, changes) {
+		const struct machine *before = change->before, *after = change->after;
 
-	list_for_each (edit, &arguments->machines) {
-		r = plan_edit(&plan, edit);
+		if (after && (!before || !streq(before->network, after->network) ||
+			      !record_equal(string_list, &before->ips, &after->ips)))
+			return true;
+	}
+	return false;
+}
+
+int machines_plan(const struct realised *realised, struct given_tags *tags,
+		  const struct machine_edit_list *edits, struct machine_change_list *changes,
+		  struct machine_set **after)
+{
+	const struct machine_set *before = realised->remote.machines;
+	struct machine_plan plan = {.arena = tags->arena, .realised = realised, .tags = tags};
+
+	list_for_each (edit, edits) {
+		const int r = plan_edit(&plan, edit);
+
 		if (r < 0)
 			return at_place(edit, r);
 	}
-	*after = machine_list_after(arena, plan.before, &plan.changes);
-	if (after->nr > MACHINES_MAX && after->nr > plan.before->nr)
+	*changes = plan.changes;
+	if (!changes->nr)
+		return 0;
+	*after = machine_set_after(before, changes);
+	if (machine_set_size(*after) > MAX(machine_set_size(before), (size_t)MACHINES_MAX))
 		return fail_invalid("there can be at most %d machines outside", MACHINES_MAX);
-	set = machine_set_new(after);
-	r = check_new_addresses(&plan, editor->realised, set);
-	force_spend(&force, CHECK_LOCKOUT);
-	if (r == 0)
-		r = change_gate(editor, &(struct proposed_change){.machines = set}, force);
-	/* The changes must outlive the present set, which applying them frees. */
-	record_copy(machine_change_list, arena, changes, &plan.changes);
-	return r;
+	if (!changes_addresses(changes))
+		return 0;
+	return check_new_addresses(&plan, *after);
 }
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
-/* Compares with the database, which is behind after a failure to write it. */
-static int save_machines(struct db *db, const struct machine_list *list)
-{
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	_cleanup_arena_ struct arena arena = {};
-	struct machine_change_list changes;
-	struct machine_list saved;
-	int r = saved_machines_read(db, &arena, &saved);
-
-	if (r < 0)
-		return r;
-	changes = machine_list_compare(&arena, &saved, list);
-	if (!changes.nr)
-		return 0;
-	r = db_begin(db, DB_URGENT, &transaction);
-	if (r < 0)
-		return r;
-	saved_machines_change(db, &changes);
-	return db_commit(&transaction);
-}
-
-static void enforce_machines(struct realised *realised, const struct machine_list *list)
+void machines_enforce(struct realised *realised, const struct machine_change_list *changes)
 {
 	struct remote_vports *remote = &realised->remote;
-	_cleanup_machine_set_ struct machine_set *old = remote->machines;
-	_cleanup_arena_ struct arena arena = {};
-	const struct machine_change_list changes =
-		machine_list_compare(&arena, &old->records, list);
+	struct machine_set *after;
 
-	remote->machines = machine_set_new(list);
-	list_for_each (change, &changes) {
-		uint8_t uuid[16];
-
-		machine_uuid(change->name, uuid);
-		remote_vport_note(remote,
-				  machine_set_find(change->after ? remote->machines : old, uuid));
-	}
+	if (!changes->nr)
+		return;
+	after = machine_set_after(remote->machines, changes);
+	dict_for_each (old, &after->replaced)
+		remote_vport_note(remote, old);
+	list_for_each (new, &after->added)
+		remote_vport_note(remote, *new);
+	machine_set_commit(remote->machines, after);
 	vports_realise_pending(realised);
 }
 
-int machines_replace(struct realised *realised, const struct machine_list *list, bool decided)
+int machines_reload(struct realised *realised)
 {
-	const int r = save_machines(realised->instance->db, list);
+	struct machine_set *old = realised->remote.machines;
+	const int r = machines_open(realised);
 
-	if (r < 0 && !decided)
-		return r;
-	enforce_machines(realised, list);
 	if (r < 0)
-		return fail_errno(r, "the machines outside are enforced, but not saved");
-	/* Readers of state.db see the outcome of conflicts at once. A tick repeats this. */
-	vports_save(realised);
-	if (realised_lags(realised))
-		return fail(-EIO, "the machines outside are saved, but not enforced yet: %s",
-			    realised->failure);
+		return r;
+	machine_set_free(old);
+	remote_vports_track(&realised->remote, false);
+	vports_realise_pending(realised);
 	return 0;
 }
 
@@ -306,15 +304,14 @@ struct string_map machines_in_conflict(const struct realised *realised, struct a
 {
 	struct string_map texts = {};
 
-	list_for_each (machine, &realised->remote.machines->records) {
-		const struct vport_conflict *conflict;
-		uint8_t uuid[16];
+	list_for_each (machine, &realised->remote.machines->vports) {
+		const struct vport_conflict *conflict =
+			conflicts_find(&realised->conflicts, (*machine)->uuid);
 
-		machine_uuid(machine->name, uuid);
-		conflict = conflicts_find(&realised->conflicts, uuid);
 		if (conflict)
-			*list_push(arena, &texts) = (struct string_entry){
-				machine->name, conflict_text_of_machine(conflict, arena)};
+			*list_push(arena, &texts) =
+				(struct string_entry){machine_plain_name((*machine)->vport.name),
+						      conflict_text_of_machine(conflict, arena)};
 	}
 	return texts;
 }

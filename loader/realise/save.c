@@ -2,6 +2,8 @@
 /* Writes the changes of vports to state.db, with one transaction for each change. */
 #include "loader/realise/save.h"
 #include "libdfw/store/vports.h"
+#include "libdfw/model/state_file.h"
+#include "libdfw/store/vm_facts.h"
 
 static bool has_own_changes(const struct vports *vports)
 {
@@ -17,6 +19,44 @@ bool vports_need_saving(const struct realised *realised)
 	       dict_size(&remote->unsaved) || dict_size(&conflicts->unsaved);
 }
 
+bool vport_speaks_for_vm(const struct vport *vport)
+{
+	if (vport->spec->arriving)
+		return false;
+	return vport->ifindex || !EPOCH_HAS_MOVED(vport->spec->epoch);
+}
+
+struct fact_writer vports_fact_writer(const struct vports *vports, struct arena *arena)
+{
+	char path[PATH_MAX];
+
+	state_dir_path(vports->instance, CONTROL_CLUSTER_FILE, path);
+	return fact_writer_begin(vports->instance->db, arena, access(path, F_OK) < 0);
+}
+
+/* What an operator has changed in a vport enters the inventory in the same transaction. */
+static void write_unsaved(struct vports *vports)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct fact_writer writer = vports_fact_writer(vports, &arena);
+
+	slot_set_foreach (&vports->news.unsaved, slot) {
+		const struct vport *vport = vports->slots[slot];
+		_cleanup_spec_ struct vport_spec *before = NULL;
+
+		if (vport->spec->record && vport_speaks_for_vm(vport))
+			store_get_vport(writer.db, vport->spec->name, &before);
+		if (before && before->arriving)
+			spec_free(TAKE_PTR(before));
+		if (vport_speaks_for_vm(vport))
+			vm_facts_write(&writer, before, vport->spec, FROM_VPORT, false);
+		store_put_vport(writer.db, vport->spec);
+		slot_set_put(&vports->news.underived, slot, true);
+	}
+	if (writer.nr_written)
+		vports->news.has_facts = true;
+}
+
 /* Writes the changes of this host's vports, and commits. */
 static int commit_own(struct vports *vports, struct db_transaction *transaction,
 		      const struct vport *gone)
@@ -26,8 +66,8 @@ static int commit_own(struct vports *vports, struct db_transaction *transaction,
 
 	if (gone || has_own_changes(vports))
 		store_count_vport_change(db);
-	slot_set_foreach (&vports->news.unsaved, slot)
-		store_put_vport(db, vports->slots[slot]->spec);
+	if (vports->news.unsaved.nr)
+		write_unsaved(vports);
 	if (gone)
 		store_remove_vport(db, gone->spec->name);
 	migrated_write(&vports->migrated, db);

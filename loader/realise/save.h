@@ -15,6 +15,7 @@
 
 #include "common/system/db.h"
 #include "loader/realise/realised.h"
+#include "libdfw/store/facts.h"
 
 /* These return 0 or an error of <db.h>. After an error, the changes stay noted for the next try. */
 int vports_begin(const struct realised *realised, struct db_transaction *transaction);
@@ -31,5 +32,11 @@ bool vports_need_saving(const struct realised *realised);
 bool vports_failed_to_save(const struct vports *vports);
 /* The same for the vports of other hosts. */
 bool remote_vports_failed_to_save(const struct realised *realised);
+
+/* Whether the vport's record may enter the inventory. Any host can send a vport here, but none with
+ * a device. */
+bool vport_speaks_for_vm(const struct vport *vport);
+/* Begins to write facts into this host's inventory, within a transaction. */
+struct fact_writer vports_fact_writer(const struct vports *vports, struct arena *arena);
 
 #endif

@@ -16,6 +16,7 @@
 #include "common/base/log.h"
 #include "libdfw/model/vports/open_reason.h"
 #include "libdfw/pins/view_pins.h"
+#include "ops/vports/inventory_sync.h"
 
 #define RETRY_NS 1000000000ULL
 /* The first attempts to connect come sooner, since dfwsyncd is probably just starting. */
@@ -231,6 +232,9 @@ void cluster_link_turn(struct dfwd *d)
 		vports->news.unsent = (struct slot_set){};
 	json_decref(TAKE_PTR(vports->news.gone));
 	save_lists(d);
+	if (d->cluster.link.fd >= 0 && vports->news.has_facts)
+		send_notice(d, &operation_link_inventory_unsent, &(struct empty){}, NULL, 0);
+	vports->news.has_facts = false;
 	if (d->cluster.link.fd >= 0 &&
 	    sync_link_waits(&d->cluster.link) != d->cluster.watches_capacity) {
 		d->cluster.watches_capacity = !d->cluster.watches_capacity;

@@ -10,6 +10,7 @@
 #include "loader/change/recovery.h"
 #include "loader/change/remote_vports.h"
 #include "loader/serve/request.h"
+#include "loader/vms/vm_derive.h"
 
 /* ---- Policy ---------------------------------------------------------------------------------- */
 
@@ -89,6 +90,7 @@ static int set_remote_vports(const struct dfwd_request *request, struct arena *a
 {
 	struct dfwd *d = request->d;
 
+	vm_derive_reported(&d->editor, arguments->changes.vports);
 	remote_vports_set(&d->editor, arguments, &result->hosts);
 	arena_take_json(arena, result->hosts);
 	moves_follow_owners(&d->editor, arguments->changes.vports);

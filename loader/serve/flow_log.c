@@ -4,6 +4,7 @@
 #include "ops/flows/flow_log.h"
 #include "loader/serve/dfwd.h"
 #include "loader/serve/request.h"
+#include "libdfw/model/vports/vm.h"
 
 /* Queues a query of the flow log. The reply is sent later, once a background thread has read the
  * database. */

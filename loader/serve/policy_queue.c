@@ -188,7 +188,7 @@ static bool may_be_deferred(const struct control_call *call)
 		return !sets_quarantine(arguments);
 	if (call->operation == OPERATION(link_change))
 		return changes_only_members(arguments);
-	return word_listed("apply-here link-remote-vports vport-del", name);
+	return word_listed("apply-here link-remote-vports link-inventory vport-del", name);
 }
 
 static void run_deferred(struct policy_queue *queue, struct control_call *call)

@@ -1,11 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the operations that change the records of this host's VMs. */
+/* Serves the operations that change the records of VMs and of machines outside. */
 #include "libdfw/model/etag.h"
 #include "libdfw/store/vports.h"
 #include "loader/vms/vm_edit.h"
 #include "loader/serve/commands.h"
 #include "loader/serve/dfwd.h"
 #include "loader/serve/request.h"
+#include "loader/vms/vm_forget.h"
 
 /* ---- vm-set-here ----------------------------------------------------------------------------- */
 
@@ -19,7 +20,7 @@ static int plan_change(struct vm_edit *edit, const struct vm_set_arguments *comm
 
 	if (change->confirms)
 		return vm_edit_plan_confirm(edit, string_or(change->name, ""), change->nic);
-	/* Even a change that sets nothing names a VM. */
+	/* Even a change that sets nothing, or only single values, names a VM. */
 	if (!vm_request_is_for_vm(request))
 		json_object_set_new(request, "tag_changes", json_object());
 	r = record_decode(vport_edit_arguments, request, edit->arena, &arguments);
@@ -53,31 +54,86 @@ static int check_vm_etag(const struct vm_edit *edit, const struct vm_set_argumen
 	return check_etag_under(arguments, nic.vm_id, &record);
 }
 
-static void note_earlier_records(const struct vm_edit *edit, struct vm_batch_answer *answer)
+static int plan_remote_changes(struct vm_edit *edit, const struct vm_set_arguments *common,
+			       const struct remote_changes *remote)
 {
-	list_for_each (change, &edit->changes) {
-		const struct vport_spec *spec = change->vport->spec;
+	int r = 0;
 
-		*list_push(edit->arena, &answer->earlier) =
-			(struct earlier_record){.vport = arena_strdup(edit->arena, spec->name),
-						.record = vm_record_of(edit->arena, spec),
-						.was_unconfirmed = spec->host.confirm_until_s != 0};
+	edit->host = remote->host;
+	list_for_each (change, &remote->vms) {
+		if (change->confirms || change->update.learning || common->confirm.set)
+			return fail_invalid("%s: only its own host can make this change",
+					    string_or(change->name, ""));
+		r = plan_change(edit, common, change);
+		if (r < 0)
+			break;
 	}
+	edit->host = NULL;
+	return r;
+}
+
+/* A plan that starts from an older record than the VM's host has could miss a change. */
+static bool is_behind(const struct dfwd *d, const struct vm_batch *batch)
+{
+	list_for_each (remote, &batch->elsewhere)
+		list_for_each (vport, &remote->expected) {
+			const json_t *entry =
+				remote_vports_named(&d->realised.remote, vport->vport);
+
+			if (!streq(json_text(entry, "host"), remote->host) ||
+			    json_number(json_object_get(entry, "record"), "version") <
+				    vport->version)
+				return true;
+		}
+	return false;
+}
+
+static bool ends_commit_confirm(const struct vm_edit *edit)
+{
+	list_for_each (change, &edit->changes)
+		if (change->spec->host.asked)
+			return true;
+	return false;
+}
+
+/* The audit log has the command as it was given, whichever hosts have its VMs. */
+static void audit_as_given(struct audited_request *audited, struct arena *arena,
+			   const struct vm_batch *batch)
+{
+	struct vm_set_arguments given = batch->request;
+	_cleanup_json_ json_t *arguments = NULL;
+
+	given.vms = (struct vm_change_list){};
+	list_for_each (change, &batch->request.vms)
+		*list_push(arena, &given.vms) = *change;
+	list_for_each (remote, &batch->elsewhere)
+		list_for_each (change, &remote->vms)
+			*list_push(arena, &given.vms) = *change;
+	if (given.vms.nr == 1 && !given.change.name)
+		given.change = given.vms.items[--given.vms.nr];
+	arguments = value_encode_request(&type_vm_set_arguments, &given);
+	audit_replace_arguments(audited, arguments);
 }
 
 static int set_vms_here(const struct dfwd_request *request, struct arena *arena,
 			const struct vm_batch *batch, struct vm_batch_answer *answer)
 {
 	struct audited_request *audited = &request->reply->call->audited;
-	_cleanup_vm_edit_ struct vm_edit edit = {.editor = &request->d->editor, .arena = arena};
+	_cleanup_vm_edit_ struct vm_edit edit = vm_edit_begin(&request->d->editor, arena);
 	const struct vm_set_arguments *arguments = &batch->request;
 	struct vm_change_list changes = arguments->vms;
 	struct force force = arguments->force;
-	bool only_confirms = true;
+	bool only_confirms;
 	int r = 0;
 
-	if (!changes.nr)
+	if (batch->elsewhere.nr)
+		audit_as_given(audited, arena, batch);
+	answer->is_behind = is_behind(request->d, batch);
+	if (answer->is_behind)
+		return 0;
+	if (arguments->change.name)
 		*list_push(arena, &changes) = arguments->change;
+	only_confirms = changes.nr && !batch->elsewhere.nr && !arguments->machines.nr;
 	list_for_each (change, &changes)
 		only_confirms &= change->confirms;
 	/* What is confirmed is in force already. */
@@ -87,75 +143,60 @@ static int set_vms_here(const struct dfwd_request *request, struct arena *arena,
 	}
 	for (size_t i = 0; i < changes.nr && r == 0; i++)
 		r = plan_change(&edit, arguments, &changes.items[i]);
-	if (r == 0 && arguments->if_match)
+	if (r == 0 && arguments->if_match && edit.vports.nr)
 		r = check_vm_etag(&edit, arguments);
+	for (size_t i = 0; i < batch->elsewhere.nr && r == 0; i++)
+		r = plan_remote_changes(&edit, arguments, &batch->elsewhere.items[i]);
+	if (r == 0)
+		r = vm_edit_plan_machines(&edit, &arguments->machines);
 	if (r == 0)
 		r = vm_edit_check(&edit, force);
 	if (r < 0)
 		return r;
-	answer->changed = edit.changes.nr > 0;
-	answer->vports = edit.vports;
-	note_earlier_records(&edit, answer);
+	*answer = (struct vm_batch_answer){.changed = edit.changed.nr || edit.machines.nr,
+					   .vports = edit.vports,
+					   .earlier = edit.changed,
+					   .machines = edit.machines,
+					   .needs_host = ends_commit_confirm(&edit)};
 	if (arguments->dry_run)
 		return vm_edit_try(&edit);
-	return vm_edit_commit(&edit, audited, &request->reply->errors);
+	r = vm_edit_commit(&edit, audited, &request->reply->errors);
+	answer->changed |= edit.is_written;
+	answer->fact = edit.fact;
+	return r;
 }
 DFWD_SERVES(vm_set_here, set_vms_here);
 
-static int undo_changes(const struct dfwd_request *request, struct arena *arena,
-			const struct vm_undo_arguments *arguments, struct empty *result)
-{
-	_cleanup_vm_edit_ struct vm_edit edit = {.editor = &request->d->editor, .arena = arena};
-	int r = 0;
+/* ---- machine-write --------------------------------------------------------------------------- */
 
-	(void)result;
-	for (size_t i = 0; i < arguments->earlier.nr && r == 0; i++)
-		r = vm_edit_plan_undo(&edit, &arguments->earlier.items[i]);
+static int write_machines(const struct dfwd_request *request, struct arena *arena,
+			  const struct machine_apply_arguments *arguments,
+			  struct machine_answer *answer)
+{
+	_cleanup_vm_edit_ struct vm_edit edit = vm_edit_begin(&request->d->editor, arena);
+	struct force force = arguments->options.force;
+	int r = vm_edit_plan_machines(&edit, &arguments->machines);
+
+	force_spend(&force, CHECK_LOCKOUT);
 	if (r == 0)
-		r = vm_edit_check(&edit,
-				  (struct force){.checks = CHECK_LOCKOUT | CHECK_LOST_DENIAL});
-	if (r < 0)
-		return r;
-	return vm_edit_commit(&edit, &request->reply->call->audited, &request->reply->errors);
+		r = vm_edit_check(&edit, force);
+	if (r == 0 && !arguments->options.dry_run)
+		r = vm_edit_commit(&edit, &request->reply->call->audited, &request->reply->errors);
+	answer->outcome = (struct machine_outcome){edit.machines.nr || edit.is_written,
+						   edit.machines, arguments->options.dry_run};
+	answer->fact = edit.fact;
+	return r;
 }
-DFWD_SERVES(vm_undo, undo_changes);
+DFWD_SERVES(machine_write, write_machines);
 
 /* ---- vm-forget ------------------------------------------------------------------------------- */
-
-/* The name of a present VM means its id. Otherwise the name is that of a former one. */
-static int find_former_id(struct db *db, struct arena *arena, const char *name, const char **id)
-{
-	const struct vm_nics known = store_nics_named(db, arena, name);
-	struct string_list ids;
-	struct vm_selection vm;
-	const int r = vm_select(arena, &known, name, false, &vm);
-
-	if (r < 0)
-		return r;
-	ids = store_former_ids(db, arena, vm.nics.nr ? vm.nics.items[0].vm_id : name);
-	if (ids.nr > 1)
-		return fail_invalid("the name %s is ambiguous: give the id of one of its VMs (%s)",
-				    name, strings_joined(arena, &ids, ", "));
-	*id = ids.nr ? ids.items[0] : NULL;
-	return 0;
-}
 
 static int forget_vm(const struct dfwd_request *request, struct arena *arena,
 		     const struct vm_forget_arguments *arguments, struct forgotten_vm_list *result)
 {
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	struct db *db = request->d->instance.db;
-	const char *id = NULL;
-	int r = find_former_id(db, arena, arguments->name, &id);
+	const int r = vm_forget(&request->d->editor, arena, arguments->name, result);
 
-	request->reply->call->audited.idle = !id;
-	if (r < 0 || !id)
-		return r;
-	r = db_begin(db, DB_WRITE, &transaction);
-	if (r < 0)
-		return r;
-	store_forget_vm(db, id);
-	list_push(arena, result)->id = id;
-	return db_commit(&transaction);
+	request->reply->call->audited.idle = !result->nr;
+	return r;
 }
 DFWD_SERVES(vm_forget, forget_vm);

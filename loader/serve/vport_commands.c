@@ -26,6 +26,7 @@
 #include "loader/vms/vm_edit.h"
 #include "loader/vms/withheld_labels.h"
 #include "libdfw/store/vports.h"
+#include "loader/vms/vm_entries.h"
 
 static int no_such_vport(const char *name)
 {
@@ -190,8 +191,14 @@ static int describe_new_vport(struct edit *edit, struct vport_spec *spec)
 {
 	const struct vport_edit_arguments *arguments = edit->arguments;
 	struct dfwd *d = edit->d;
-	int r = read_request(edit, spec);
+	int r = 0;
 
+	if (!arguments->platform && !arguments->moved)
+		r = vm_entry_read_tags(
+			&(struct given_tags){.policy = d->realised.policy, .arena = edit->arena},
+			&d->vports, spec->name, &edit->json);
+	if (r == 0)
+		r = read_request(edit, spec);
 	if (r == 0)
 		r = vm_edit_read_confirm(spec, true, arguments);
 	if (r == 0)
@@ -281,7 +288,7 @@ static int set_vport(struct edit *edit)
 	const struct vport_edit_arguments *arguments = edit->arguments;
 	const bool is_dry_run = arguments->target.dry_run;
 	struct dfwd *d = edit->d;
-	_cleanup_vm_edit_ struct vm_edit change = {.editor = &d->editor, .arena = edit->arena};
+	_cleanup_vm_edit_ struct vm_edit change = vm_edit_begin(&d->editor, edit->arena);
 	const char *previous_device;
 	struct vport *vport;
 	int r = vm_edit_plan(&change, arguments, edit->json);
@@ -306,6 +313,10 @@ static int set_vport(struct edit *edit)
 	if (arguments->platform && !edit->audited->entry.changes.nr)
 		edit->audited->idle = true;
 	edit->answer.changed = change.changes.nr || arguments->adopt.set;
+	if (!arguments->platform && change.changed.nr) {
+		edit->answer.tags = change.changed.items[0].tags;
+		edit->answer.fact = change.fact;
+	}
 	if (!streq(vport->spec->name, arguments->target.name) || change.vports.nr > 1)
 		edit->answer.vports = change.vports;
 	answer_with_vport(edit, vport);
@@ -379,7 +390,7 @@ static int confirm_vport(const struct dfwd_request *request, struct arena *arena
 			 const struct vport_confirm_arguments *arguments,
 			 struct vport_confirmation *result)
 {
-	_cleanup_vm_edit_ struct vm_edit edit = {.editor = &request->d->editor, .arena = arena};
+	_cleanup_vm_edit_ struct vm_edit edit = vm_edit_begin(&request->d->editor, arena);
 	int r = vm_edit_plan_confirm(&edit, arguments->name, arguments->nic);
 
 	if (r == 0)

@@ -54,8 +54,10 @@ struct vports {
 		struct slot_set unsent;	    /* changed vports that dfwsyncd has not been sent yet */
 		struct slot_set unresolved; /* changed vports that the kernel's tables may lack */
 		struct slot_set unsaved;    /* changed vports that are not in state.db yet */
-		json_t *gone;		    /* the uuids of removed vports, or NULL */
-		bool all;		    /* dfwsyncd needs the whole list */
+		struct slot_set underived;  /* vports to compare with their VMs' records */
+		bool has_facts; /* the inventory has facts that dfwsyncd does not know of */
+		json_t *gone;	/* the uuids of removed vports, or NULL */
+		bool all;	/* dfwsyncd needs the whole list */
 	} news;
 };
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Plans, checks and makes the changes that operators and followers ask for in VMs and NICs. */
+/* Plans, checks and makes the changes that operators and followers ask for in VMs and NICs,
+ * and in machines outside. */
 #include "loader/vms/vm_edit.h"
 #include "common/base/addr.h"
 #include "libdfw/model/etag.h"
@@ -13,6 +14,12 @@
 #include "loader/denials/change_gate.h"
 #include "loader/host/own_host.h"
 #include "loader/state/vports.h"
+#include "libdfw/store/machines.h"
+#include "libdfw/store/vm_facts.h"
+#include "loader/outside/machines.h"
+#include "loader/realise/save.h"
+#include "loader/vms/vm_derive.h"
+#include "policy/language/model.h"
 
 #define CONFIRM_SECONDS_MAX 86400
 
@@ -21,75 +28,151 @@ struct vm_plan {
 	struct vm_edit *edit;
 	const struct vport_edit_arguments *arguments;
 	const json_t *request;
-	struct spec_changes nics; /* those that it means; the one of its name comes first */
+	struct planned_nics nics; /* those that it means; the one of its name comes first */
 	bool is_for_vm;
 };
 
 static void vm_plan_free(struct vm_plan *plan)
 {
-	spec_changes_free(&plan->nics);
+	list_for_each (nic, &plan->nics)
+		spec_free(nic->spec);
+}
+
+struct vm_edit vm_edit_begin(struct vport_editor *editor, struct arena *arena)
+{
+	return (struct vm_edit){editor, arena,
+				.tags = {.policy = editor->realised->policy, .arena = arena}};
 }
 
 void vm_edit_free(struct vm_edit *edit)
 {
 	spec_changes_free(&edit->changes);
+	list_for_each (nic, &edit->remote)
+		spec_free(nic->spec);
+	machine_set_free(edit->machines_after);
 	dict_clear(&edit->planned);
 }
 
 /* ---- Which vports are meant ------------------------------------------------------------------ */
 
-static void add_nic(struct vm_plan *plan, struct vport *vport)
+/* Adds the vport with this name, if the edit's host has one. Returns its spec, or NULL. */
+static const struct vport_spec *add_nic(struct vm_plan *plan, const char *name)
 {
-	*list_push(plan->edit->arena, &plan->nics) =
-		(struct spec_change){vport, spec_copy(vport->spec)};
+	const struct vm_edit *edit = plan->edit;
+	struct planned_nic nic = {};
+	struct vport_spec *remote;
+
+	if (edit->host)
+		nic.entry = remote_vports_named(&edit->editor->realised->remote, name);
+	else
+		nic.vport = vports_find(edit->editor->vports, name);
+	if (nic.vport) {
+		nic.old = nic.vport->spec;
+	} else if (nic.entry && streq(json_text(nic.entry, "host"), edit->host) &&
+		   spec_from_json(nic.entry, &remote) == 0) {
+		arena_on_free(edit->arena, spec_release, remote);
+		arena_take_json(edit->arena, json_incref(nic.entry));
+		nic.old = remote;
+	} else {
+		return NULL;
+	}
+	nic.spec = spec_copy(nic.old);
+	*list_push(edit->arena, &plan->nics) = nic;
+	return nic.old;
 }
 
 static int select_nics(struct vm_plan *plan, const char *name, bool only_nic)
 {
-	const struct vport_editor *editor = plan->edit->editor;
-	struct vport *named = vports_find(editor->vports, name);
-	struct arena *arena = plan->edit->arena;
+	const struct vport_spec *named = add_nic(plan, name);
+	const struct vm_edit *edit = plan->edit;
+	_cleanup_arena_ struct arena arena = {};
 	struct vm_selection vm = {};
 
-	if (!only_nic && !(named && spec_is_host(named->spec))) {
-		const struct vm_nics known = store_nics_named(editor->instance->db, arena, name);
-		const int r = vm_select(arena, &known, name, false, &vm);
+	if (!only_nic && !(named && spec_is_host(named))) {
+		const struct vm_nics known =
+			store_nics_named(edit->editor->instance->db, &arena, name);
+		const int r = vm_select(&arena, &known, name, false, &vm);
 
 		if (r < 0)
 			return r;
 	}
-	plan->is_for_vm = vm.is_whole || (named && spec_is_host(named->spec));
-	if (named)
-		add_nic(plan, named);
-	list_for_each (nic, &vm.nics) {
-		struct vport *vport = vports_find(editor->vports, nic->vport);
-
-		if (vport && vport != named && !nic->host && !spec_is_host(vport->spec))
-			add_nic(plan, vport);
-	}
+	plan->is_for_vm = vm.is_whole || (named && spec_is_host(named));
+	list_for_each (nic, &vm.nics)
+		if (streq(nic->host, edit->host) && !nic->is_host && !streq(nic->vport, name))
+			add_nic(plan, nic->vport);
 	if (!plan->nics.nr)
 		return fail_with(CODED(NO_VPORT, .vport = name));
 	return 0;
+}
+
+static struct string_map tags_beyond(struct arena *arena, const struct vport_spec *spec,
+				     const struct vport_spec *other)
+{
+	struct string_map tags = {};
+
+	for (size_t i = 0; i < spec->nr_tags; i++) {
+		const struct policy_tag *tag = &spec->tags[i];
+
+		if (!streq(tags_get(other->tags, other->nr_tags, tag->key), tag->value))
+			*list_push(arena, &tags) = (struct string_entry){
+				arena_strdup(arena, tag->key), arena_strdup(arena, tag->value)};
+	}
+	return tags;
+}
+
+static bool nic_changes(const struct vm_edit *edit, const struct planned_nic *nic)
+{
+	if (!spec_has_record_of(nic->spec, nic->old))
+		return true;
+	if (!nic->vport)
+		return false;
+	return nic->spec->host.asked || !vport_equal(edit->editor->vports, nic->spec) ||
+	       nic->spec->predates_learning != nic->old->predates_learning;
+}
+
+static bool has_disputes(const struct vm_edit *edit)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	return saved_facts_find(edit->editor->instance->db, &arena, INDEX_LOST, 1).nr > 0;
+}
+
+static void note_disputed(const struct vm_plan *plan)
+{
+	struct vm_edit *edit = plan->edit;
+	const struct recorded_nic nic = recorded_nic_of(edit->arena, plan->nics.items[0].old);
+	const struct vm_facts found = vm_facts_of(edit->editor->instance->db, edit->arena, &nic);
+
+	list_for_each (id, &found.ids)
+		*list_push(edit->arena, &edit->disputed) =
+			(struct disputed_record){*id, plan->request};
 }
 
 /* Moves the NICs that change into the edit. `is_forced` says that all count as changed. */
 static int keep_plan(struct vm_plan *plan, bool is_forced)
 {
 	struct vm_edit *edit = plan->edit;
+	struct arena *arena = edit->arena;
 
 	list_for_each (nic, &plan->nics) {
-		const struct vport_spec *old = nic->vport->spec;
-		const bool changes = is_forced || nic->spec->host.asked ||
-				     !vport_equal(edit->editor->vports, nic->spec) ||
-				     nic->spec->predates_learning != old->predates_learning ||
-				     !spec_has_record_of(nic->spec, old);
+		const char *name = arena_strdup(arena, nic->old->name);
 
-		if (!string_set_add(&edit->planned, old->name))
-			return fail_invalid("vport %s is named twice", old->name);
-		*list_push(edit->arena, &edit->vports) = arena_strdup(edit->arena, old->name);
-		if (changes)
-			*list_push(edit->arena, &edit->changes) =
-				(struct spec_change){nic->vport, TAKE_PTR(nic->spec)};
+		if (!string_set_add(&edit->planned, name))
+			return fail_invalid("vport %s is named twice", name);
+		*list_push(arena, &edit->vports) = name;
+		if (!is_forced && !nic_changes(edit, nic))
+			continue;
+		*list_push(arena, &edit->changed) =
+			(struct changed_vport){name,
+					       (uint32_t)json_number(nic->old->record, "version"),
+					       {tags_beyond(arena, nic->old, nic->spec),
+						tags_beyond(arena, nic->spec, nic->old)}};
+		if (nic->vport)
+			*list_push(arena, &edit->changes) =
+				(struct spec_change){nic->vport, nic->spec};
+		else
+			*list_push(arena, &edit->remote) = *nic;
+		nic->spec = NULL;
 	}
 	return 0;
 }
@@ -193,7 +276,7 @@ static int pin_addresses(const struct vm_plan *plan, struct vport_spec *spec)
 }
 
 /* Turns learned addresses into given ones, or the reverse, as the request says. */
-static int convert_addresses(const struct vm_plan *plan, const struct spec_change *nic)
+static int convert_addresses(const struct vm_plan *plan, const struct planned_nic *nic)
 {
 	const struct policy *policy = plan->edit->editor->realised->policy;
 	const struct string_list *ips = plan->arguments->update.ips;
@@ -208,14 +291,13 @@ static int convert_addresses(const struct vm_plan *plan, const struct spec_chang
 	if (streq(learning, LEARNING_OFF))
 		return pin_addresses(plan, nic->spec);
 	/* Adding one address must not take the others away. */
-	if (adds_address && spec_learns(nic->vport->spec, policy) &&
-	    !spec_learns(nic->spec, policy))
+	if (adds_address && spec_learns(nic->old, policy) && !spec_learns(nic->spec, policy))
 		spec_pin(nic->spec);
 	return 0;
 }
 
 /* Puts the request's values into the NIC's spec. */
-static int read_request(const struct vm_plan *plan, const struct spec_change *nic)
+static int read_request(const struct vm_plan *plan, const struct planned_nic *nic)
 {
 	const struct vport_edit_arguments *arguments = plan->arguments;
 	const struct vport_editor *editor = plan->edit->editor;
@@ -244,14 +326,21 @@ static int read_request(const struct vm_plan *plan, const struct spec_change *ni
  * is another VM, which has NICs already. */
 static struct vm_record find_vm(const struct vm_plan *plan, bool *leaves)
 {
-	const struct spec_change *first = plan->nics.items;
+	const struct planned_nic *first = plan->nics.items;
 	struct arena *arena = plan->edit->arena;
 	const char *vm_id = vm_nic_of_spec(arena, first->spec).vm_id;
+	struct vm_record_list records = {};
 	struct vm_vports vports = {};
 
+	*leaves = false;
+	if (!first->vport) {
+		list_for_each (nic, &plan->nics)
+			*list_push(arena, &records) = vm_record_of(arena, nic->old);
+		return vm_record_of_nics(arena, &records, plan->is_for_vm);
+	}
 	if (!spec_is_host(first->spec))
 		vports = vm_vports_of(plan->edit->editor, arena, vm_id, first->spec->name);
-	*leaves = vports.nr && !streq(vm_id, vm_nic_of_spec(arena, first->vport->spec).vm_id);
+	*leaves = vports.nr && !streq(vm_id, vm_nic_of_spec(arena, first->old).vm_id);
 	if (!*leaves)
 		*list_push(arena, &vports) = first->vport;
 	return vm_record_of_vports(arena, &vports);
@@ -264,7 +353,7 @@ static bool awaits_confirmation(const struct vport_spec *spec)
 }
 
 /* Applies the request to a NIC's record. Returns whether that has changed. */
-static bool change_record(const struct vm_plan *plan, const struct spec_change *nic,
+static bool change_record(const struct vm_plan *plan, const struct planned_nic *nic,
 			  struct vm_record *record)
 {
 	struct arena *arena = plan->edit->arena;
@@ -275,7 +364,7 @@ static bool change_record(const struct vm_plan *plan, const struct spec_change *
 	if (awaits_confirmation(nic->spec))
 		settings_put(arena, &changes, "mode", NULL);
 	vm_record_change(arena, record, &changes, plan->is_for_vm);
-	vm_record_change_nic(arena, record, nic->vport->spec, nic->spec, plan->request);
+	vm_record_change_nic(arena, record, nic->old, nic->spec, plan->request);
 	if (!spec_follower(nic->spec))
 		before.platform = record->platform;
 	return !record_equal(vm_record, &before, record);
@@ -292,10 +381,10 @@ static int check_removals(const struct vm_plan *plan, const struct vm_record_lis
 }
 
 /* A record that says the same in another form is no change. */
-static int derive_nic(const struct spec_change *nic, const struct vm_record *record,
+static int derive_nic(const struct planned_nic *nic, const struct vm_record *record,
 		      bool has_changed)
 {
-	const struct vport_spec *old = nic->vport->spec;
+	const struct vport_spec *old = nic->old;
 	const int r = vm_record_derive(record, NULL, DERIVE_ALL, nic->spec);
 
 	if (r < 0)
@@ -305,6 +394,20 @@ static int derive_nic(const struct spec_change *nic, const struct vm_record *rec
 	if (awaits_confirmation(nic->spec))
 		strcpy(nic->spec->mode, MODE_ENFORCE);
 	return 0;
+}
+
+/* Returns the version that a change must exceed: that of the inventory's record, and the first one
+ * of every earlier VM with this id. */
+static uint32_t last_version(const struct vm_plan *plan, const struct vport_spec *spec)
+{
+	struct db *db = plan->edit->editor->instance->db;
+	_cleanup_arena_ struct arena arena = {};
+	const struct recorded_nic nic = recorded_nic_of(&arena, spec);
+	const struct vm_facts found = vm_facts_of(db, &arena, &nic);
+
+	if (!found.ids.nr)
+		return vm_facts_last_since(db, nic.nic.vm_id);
+	return vm_facts_record(&arena, &found, &nic).version;
 }
 
 static int change_records(struct vm_plan *plan)
@@ -319,7 +422,7 @@ static int change_records(struct vm_plan *plan)
 	list_for_each (nic, &plan->nics) {
 		struct vm_record *record = list_push(arena, &records);
 
-		*record = vm_record_of(arena, nic->vport->spec);
+		*record = vm_record_of(arena, nic->old);
 		if (leaves)
 			vm_record_leave(arena, record);
 		vm_record_join(arena, record, &vm);
@@ -332,7 +435,7 @@ static int change_records(struct vm_plan *plan)
 		has_changed |= change_record(plan, &plan->nics.items[i], &records.items[i]);
 	/* What is only derived from the NICs' own settings stays so, until it is changed. */
 	if (has_changed || (leaves && vm_record_is_used(&vm)))
-		vm_record_advance(records.items, 0);
+		vm_record_advance(records.items, last_version(plan, plan->nics.items[0].spec));
 	for (size_t i = 1; i < records.nr; i++)
 		vm_record_join(arena, &records.items[i], records.items);
 	for (size_t i = 0; i < records.nr && r == 0; i++)
@@ -344,6 +447,7 @@ int vm_edit_read_moved(struct vport_spec *spec, const json_t *request)
 {
 	_cleanup_spec_ struct vport_spec *old = spec_copy(spec);
 	_cleanup_arena_ struct arena arena = {};
+	const struct vm_record before = vm_record_of(&arena, old);
 	struct vm_record record = vm_record_of(&arena, old);
 	const struct string_map changes = vm_record_changes(&arena, &record, request);
 	const int r = spec_read(spec, request);
@@ -352,6 +456,9 @@ int vm_edit_read_moved(struct vport_spec *spec, const json_t *request)
 		return r;
 	vm_record_change(&arena, &record, &changes, !spec->vm[0]);
 	vm_record_change_nic(&arena, &record, old, spec, request);
+	/* Otherwise the inventory would undo the change. */
+	if (!vm_record_has_layers_of(&record, &before))
+		vm_record_advance(&record, 0);
 	return vm_record_derive(&record, NULL, DERIVE_ALL, spec);
 }
 
@@ -394,6 +501,11 @@ int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *argume
 		return fail_invalid(
 			"\"%s\" is for one NIC, but VM %s has %zu: use two requests, or \"nic\"",
 			nic_setting, name, plan.nics.nr);
+	if (!arguments->platform) {
+		const struct policy_vport present = vport_of_spec(plan.nics.items[0].old);
+
+		r = given_tags_read(&edit->tags, &present, &plan.request);
+	}
 	for (size_t i = 0; i < plan.nics.nr && r == 0; i++)
 		r = read_request(&plan, &plan.nics.items[i]);
 	if (r == 0 && !arguments->platform)
@@ -402,6 +514,8 @@ int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *argume
 		r = device_find(edit->editor->enforcer, plan.nics.items[0].spec);
 	if (r < 0)
 		return r;
+	if (!arguments->platform && has_disputes(edit))
+		note_disputed(&plan);
 	return keep_plan(&plan, arguments->forget != NULL);
 }
 
@@ -447,7 +561,7 @@ int vm_edit_plan_confirm(struct vm_edit *edit, const char *name, bool only_nic)
 		r = own_host_confirm(plan.nics.items[0].vport, plan.nics.items[0].spec);
 		if (r < 0)
 			return r;
-		return keep_plan(&plan, !plan.nics.items[0].vport->spec->host.confirmed);
+		return keep_plan(&plan, !plan.nics.items[0].old->host.confirmed);
 	}
 	r = keep_unconfirmed(&plan);
 	if (r > 0)
@@ -457,27 +571,23 @@ int vm_edit_plan_confirm(struct vm_edit *edit, const char *name, bool only_nic)
 	return keep_plan(&plan, false);
 }
 
-int vm_edit_plan_undo(struct vm_edit *edit, const struct earlier_record *earlier)
+int vm_edit_plan_machines(struct vm_edit *edit, const struct machine_edit_list *edits)
 {
-	_cleanup_(vm_plan_free) struct vm_plan plan = {.edit = edit};
-	struct vm_record record = earlier->record, present;
-	struct vport_spec *spec;
-	int r = select_nics(&plan, earlier->vport, true);
+	struct arena *arena = edit->arena;
 
-	if (r < 0)
-		return r;
-	spec = plan.nics.items[0].spec;
-	present = vm_record_of(edit->arena, spec);
-	if (spec_follower(spec))
-		record.platform = present.platform;
-	if (record.version)
-		vm_record_advance(&record, present.version);
-	/* This ends a commit-confirm that the change has begun. */
-	spec->host.asked = !spec_is_host(spec) && !earlier->was_unconfirmed;
-	r = vm_record_derive(&record, NULL, DERIVE_ALL, spec);
-	if (r < 0)
-		return r;
-	return keep_plan(&plan, false);
+	for (size_t i = 0; i < edits->nr && has_disputes(edit); i++) {
+		const struct machine_settings *settings = &edits->items[i].settings;
+		const char *id = saved_machine_id(edit->editor->instance->db, arena,
+						  machine_plain_name(settings->name));
+
+		if (id)
+			*list_push(arena, &edit->disputed) = (struct disputed_record){
+				id,
+				arena_take_json(arena, value_encode_request(&type_machine_settings,
+									    settings))};
+	}
+	return machines_plan(edit->editor->realised, &edit->tags, edits, &edit->machines,
+			     &edit->machines_after);
 }
 
 /* ---- Checking and committing ----------------------------------------------------------------- */
@@ -498,16 +608,43 @@ static int check_change(const struct vport_editor *editor, const struct spec_cha
 	return remote_vports_conflict(&editor->realised->remote, change->spec, vport->spec);
 }
 
+static const struct policy_vport *as_peer(struct arena *arena, const struct vport_spec *spec)
+{
+	struct policy_vport vport = vport_of_spec(spec);
+
+	vport.here = false;
+	return arena_copy(arena, &vport, sizeof(vport));
+}
+
 static int pass_gate(const struct vm_edit *edit, struct force force)
 {
 	struct proposed_vport *vports =
 		arena_new(edit->arena, struct proposed_vport, edit->changes.nr);
-	struct proposed_change proposed = {.vports = vports};
+	struct proposed_retag *retagged =
+		arena_new(edit->arena, struct proposed_retag, edit->remote.nr);
+	struct proposed_change proposed = {
+		.vports = vports, .retagged = retagged, .machines = edit->machines_after};
 
 	list_for_each (change, &edit->changes)
 		vports[proposed.nr_vports++] =
 			(struct proposed_vport){.old = change->vport->spec, .spec = change->spec};
+	list_for_each (nic, &edit->remote)
+		retagged[proposed.nr_retagged++] = (struct proposed_retag){
+			as_peer(edit->arena, nic->old), as_peer(edit->arena, nic->spec)};
 	return change_gate(edit->editor, &proposed, force);
+}
+
+/* The vport's own host makes the other checks, in a dry run. */
+static int check_remote_change(const struct vport_editor *editor, const struct planned_nic *nic)
+{
+	const struct policy *policy = editor->realised->policy;
+	const char *name = nic->spec->profile;
+	struct dfw_profile profile;
+
+	if (!streq(name, nic->old->profile) && !streq(name, DEFAULT_PROFILE) &&
+	    (!policy || profile_complete(policy, name, &profile) < 0))
+		return fail_invalid("unknown profile '%s', the policy must define it", name);
+	return spec_check_entry(nic->spec, nic->old);
 }
 
 int vm_edit_check(const struct vm_edit *edit, struct force force)
@@ -516,7 +653,9 @@ int vm_edit_check(const struct vm_edit *edit, struct force force)
 
 	for (size_t i = 0; i < edit->changes.nr && r == 0; i++)
 		r = check_change(edit->editor, &edit->changes.items[i]);
-	if (r == 0 && edit->changes.nr)
+	for (size_t i = 0; i < edit->remote.nr && r == 0; i++)
+		r = check_remote_change(edit->editor, &edit->remote.items[i]);
+	if (r == 0 && (edit->changed.nr || edit->machines.nr))
 		r = pass_gate(edit, force);
 	return r;
 }
@@ -547,25 +686,126 @@ static json_t *audited_settings(struct arena *arena, const struct vport_spec *sp
 	return settings;
 }
 
+static void complete_audited(struct arena *arena, struct audited_vm *vm,
+			     const struct vport_spec *spec)
+{
+	vm->name = vm_nic_of_spec(arena, spec).vm;
+	vm->after = audited_settings(arena, spec);
+}
+
+static bool begins_records(const struct vm_edit *edit)
+{
+	list_for_each (change, &edit->machines)
+		if (!change->before)
+			return true;
+	list_for_each (change, &edit->changed)
+		if (!change->version)
+			return true;
+	return false;
+}
+
+/* Writes all facts but those of this host's vports, which are written when these are saved. */
+static int write_facts(const struct vm_edit *edit, struct fact_writer *writer)
+{
+	list_for_each (nic, &edit->remote) {
+		vm_derive_adopt(writer, nic->entry, nic->old);
+		vm_facts_write(writer, nic->old, nic->spec, FROM_COMMAND, false);
+	}
+	list_for_each (change, &edit->machines)
+		saved_machine_write(writer, change);
+	if (!writer->nr_written)
+		return 0;
+	if (begins_records(edit) && saved_facts_count(writer->db) > INVENTORY_RECORDS_MAX)
+		return fail_invalid("the inventory has room for %d records: see `dfwctl vm list "
+				    "--gone`, and run `dfwctl vm forget`",
+				    INVENTORY_RECORDS_MAX);
+	return fact_writer_check_size(writer);
+}
+
+static int save_edit(struct vm_edit *edit, struct policy_errors *errors)
+{
+	_cleanup_transaction_ struct db_transaction transaction = {};
+	struct vports *vports = edit->editor->vports;
+	struct fact_writer writer;
+	int set = 0;
+	int r = db_begin(vports->instance->db, edit->changed.nr ? DB_WRITE : DB_URGENT,
+			 &transaction);
+
+	if (r < 0)
+		return r;
+	writer = vports_fact_writer(vports, edit->arena);
+	r = write_facts(edit, &writer);
+	if (r < 0)
+		return r;
+	if (edit->changes.nr)
+		set = vports_set(edit->editor, &edit->changes, errors);
+	/* A vport that has taken its next spec enforces it, whatever has failed afterwards. */
+	if (set < 0 && edit->changes.items[0].spec)
+		return set;
+	list_for_each (record, &edit->disputed)
+		fact_writer_confirm(&writer, record->id, record->request);
+	edit->is_written = fact_writer_end(&writer);
+	if (edit->is_written && !writer.is_alone)
+		edit->fact = saved_facts_latest(writer.db, edit->arena);
+	r = db_commit(&transaction);
+	if (r == 0)
+		return set;
+	edit->is_written = false;
+	vports->commit_failed = true;
+	list_for_each (change, &edit->changes)
+		vports_touch(vports, change->vport, true);
+	return set < 0 ? set : r;
+}
+
+/* The machines and the other hosts' VMs take effect once they are saved. */
+static int enforce_others(struct vm_edit *edit)
+{
+	struct vport_editor *editor = edit->editor;
+
+	machine_set_free(TAKE_PTR(edit->machines_after));
+	machines_enforce(editor->realised, &edit->machines);
+	list_for_each (nic, &edit->remote)
+		vm_derive_note(editor, vm_nic_of_spec(edit->arena, nic->old).vm_id);
+	vm_derive_due(editor);
+	/* Readers of state.db see the outcome at once. A tick repeats this. */
+	vports_save(editor->realised);
+	if (realised_lags(editor->realised))
+		return fail(-EIO, "the change is saved, but not enforced yet: %s",
+			    editor->realised->failure);
+	return 0;
+}
+
 int vm_edit_commit(struct vm_edit *edit, struct audited_request *audited,
 		   struct policy_errors *errors)
 {
-	json_t **before = arena_new(edit->arena, json_t *, edit->changes.nr);
 	struct audited_vm_list vms = {};
 	int r;
 
-	if (!edit->changes.nr)
+	if (!edit->changed.nr && !edit->machines.nr && !edit->disputed.nr)
 		return 0;
+	list_for_each (change, &edit->changes)
+		list_push(edit->arena, &vms)->before =
+			audited_settings(edit->arena, change->vport->spec);
+	r = save_edit(edit, errors);
 	for (size_t i = 0; i < edit->changes.nr; i++)
-		before[i] = audited_settings(edit->arena, edit->changes.items[i].vport->spec);
-	r = vports_set(edit->editor, &edit->changes, errors);
-	for (size_t i = 0; i < edit->changes.nr; i++) {
-		const struct vport_spec *spec = edit->changes.items[i].vport->spec;
+		complete_audited(edit->arena, &vms.items[i], edit->changes.items[i].vport->spec);
+	for (size_t i = 0; edit->is_written && i < edit->remote.nr; i++) {
+		struct audited_vm *vm = list_push(edit->arena, &vms);
 
-		*list_push(edit->arena, &vms) =
-			(struct audited_vm){vm_nic_of_spec(edit->arena, spec).vm, before[i],
-					    audited_settings(edit->arena, spec)};
+		vm->before = audited_settings(edit->arena, edit->remote.items[i].old);
+		complete_audited(edit->arena, vm, edit->remote.items[i].spec);
 	}
 	audit_add_vm_changes(audited, &vms);
+	if (r < 0 && !edit->is_written)
+		return r;
+	if (edit->machines.nr)
+		machine_changes_audit(audited, &edit->machines);
+	edit->editor->vports->news.has_facts |= edit->is_written;
+	if (edit->machines.nr || edit->remote.nr) {
+		const int enforced = enforce_others(edit);
+
+		if (r == 0)
+			r = enforced;
+	}
 	return r;
 }

@@ -2,20 +2,52 @@
 #ifndef DFW_LOADER_VM_EDIT_H
 #define DFW_LOADER_VM_EDIT_H
 
-/* Changes the settings of VMs and NICs: first each change is planned, then all are checked, and
- * then all are made in one transaction and one revision. Functions return 0 or fail(). */
+/* The one path on which operators change VMs of any host, and machines outside: first each change
+ * is planned, then all are checked, and then all enter the inventory in one transaction. Functions
+ * return 0 or fail(). */
 
 #include "libdfw/control/audit_log.h"
+#include "loader/vms/given_tags.h"
 #include "loader/vms/vm_records.h"
 #include "ops/vports/vms.h"
+
+/* A NIC that a request means. */
+struct planned_nic {
+	struct vport *vport; /* NULL if it is on another host */
+	json_t *entry;	     /* then that host's description */
+	const struct vport_spec *old;
+	struct vport_spec *spec;
+};
+
+struct planned_nics {
+	LIST_OF(struct planned_nic);
+};
+
+/* A record in which a value has lost to another host's, and a request that may settle that. */
+struct disputed_record {
+	const char *id;
+	const json_t *request;
+};
 
 struct vm_edit {
 	struct vport_editor *editor;
 	struct arena *arena;
-	struct spec_changes changes; /* the vports that change */
-	struct string_set planned;   /* the names of all that are meant */
-	struct string_list vports;   /* the same, in the order of the plans */
+	const char *host; /* whose VMs are being planned; NULL: this one's */
+	struct given_tags tags;
+	struct spec_changes changes;	   /* the vports of this host that change */
+	struct planned_nics remote;	   /* those of other hosts */
+	struct changed_vport_list changed; /* both */
+	struct string_set planned;	   /* the names of all that are meant */
+	struct string_list vports;	   /* the same, in the order of the plans */
+	struct machine_change_list machines;
+	struct machine_set *machines_after;
+	LIST_OF(struct disputed_record) disputed;
+	bool is_written;  /* the commit has changed the inventory */
+	const char *fact; /* in a cluster: one that it has written */
 };
+
+/* Returns an edit that changes nothing yet. */
+struct vm_edit vm_edit_begin(struct vport_editor *editor, struct arena *arena);
 
 #define _cleanup_vm_edit_ _cleanup_(vm_edit_free)
 void vm_edit_free(struct vm_edit *edit);
@@ -25,8 +57,8 @@ int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *argume
 		 const json_t *request);
 /* Plans the end of the commit-confirm of a VM, or with `only_nic` of a vport. */
 int vm_edit_plan_confirm(struct vm_edit *edit, const char *name, bool only_nic);
-/* Plans to give a vport an earlier record back. */
-int vm_edit_plan_undo(struct vm_edit *edit, const struct earlier_record *earlier);
+/* Plans edits of machines outside, once at most. */
+int vm_edit_plan_machines(struct vm_edit *edit, const struct machine_edit_list *edits);
 /* Checks the planned changes against this host and the cluster. */
 int vm_edit_check(const struct vm_edit *edit, struct force force);
 /* For a dry run: makes those checks of vm_edit_commit() that compile no rules. */

@@ -2,6 +2,8 @@
 /* Changes the records of VMs as a list of vports says. */
 #include "loader/vms/vm_entries.h"
 #include "loader/state/vports.h"
+#include "libdfw/store/vm_facts.h"
+#include "policy/followed.h"
 
 /* A VM that has an entry in the list. */
 struct listed_vm {
@@ -82,6 +84,7 @@ static struct listed_vm *find_vm(struct vm_entries *entries, const struct vm_ent
 		dict_put(&entries->vms, id, vm);
 		vm->vports = vm_vports_of(entries->editor, &entries->arena, id, NULL);
 		vm->before = vm_record_of_vports(&entries->arena, &vm->vports);
+		vm->last_version = vm_facts_last_since(entries->editor->instance->db, id);
 	}
 	if (vm->vports.nr || vm_record_is_used(&vm->before))
 		return vm;
@@ -290,4 +293,18 @@ bool vm_entries_keep_nic(const struct vport_spec *old, const struct vport_spec *
 			return false;
 	}
 	return true;
+}
+
+int vm_entry_read_tags(struct given_tags *given, const struct vports *vports, const char *name,
+		       const json_t **json)
+{
+	const struct vport *vport = vports_find(vports, string_or(name, ""));
+	struct policy_vport present = {};
+
+	/* A saved list may have a follower's vport, with its platform's tags. */
+	if (json_text(json_object_get(*json, "tags"), FOLLOW_TAG))
+		return 0;
+	if (vport)
+		present = vport_of_spec(vport->spec);
+	return given_tags_read(given, &present, json);
 }

@@ -11,6 +11,7 @@
  */
 
 #include "loader/vms/vm_records.h"
+#include "loader/vms/given_tags.h"
 
 struct vm_entry {
 	const json_t *json;
@@ -36,5 +37,9 @@ struct vm_vports vm_entries_unlisted(struct vm_entries *entries);
 int vm_entries_derive_unlisted(struct vm_entries *entries, struct vport_spec *spec);
 /* Whether two specs differ at most in the settings of their VM. */
 bool vm_entries_keep_nic(const struct vport_spec *old, const struct vport_spec *spec);
+
+/* Like given_tags_read(), for the whole description of the vport with this name. */
+int vm_entry_read_tags(struct given_tags *given, const struct vports *vports, const char *name,
+		       const json_t **json);
 
 #endif

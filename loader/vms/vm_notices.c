@@ -3,6 +3,8 @@
 #include "loader/vms/vm_notices.h"
 #include "libdfw/model/vports/vm_record.h"
 #include "libdfw/store/vports.h"
+#include "libdfw/store/vm_facts.h"
+#include "loader/change/vport_editor.h"
 
 #define NOTICES_MAX	 1000 /* the vports or VMs that one list looks at */
 #define PLAIN_CHARACTERS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789+-_=:/.,"
@@ -114,142 +116,202 @@ struct string_map vm_notices_overridden(struct db *db, struct arena *arena)
 
 /* ---- Settings that a VM has missed ----------------------------------------------------------- */
 
-struct stored_nic {
-	struct vm_nic nic;
-	struct vm_record record;
+struct present_nic {
+	struct recorded_nic own;
 	struct string_map in_force;
-	const char *mac;
 };
 
-struct stored_nics {
-	LIST_OF(struct stored_nic);
+struct missing {
+	struct arena *arena;
+	LIST_OF(struct present_nic) nics;
+	struct string_list ids; /* of the records that they are bound to */
+	struct string_map settings;
+	const char *why;
 };
 
-static struct stored_nics read_nics_of_vm(struct arena *arena, struct vport_cursor stored,
-					  const char *vm_id)
+static void read_present_nics(struct db *db, struct missing *missing, const char *vm_id)
 {
-	_cleanup_cursor_ struct vport_cursor cursor = stored;
-	struct stored_nics nics = {};
+	_cleanup_selection_ struct vport_selection selection = {};
+	_cleanup_cursor_ struct vport_cursor cursor = {};
+	struct arena *arena = missing->arena;
 
+	select_by_vm(&selection, vm_id);
+	cursor = store_select_vports(db, &selection);
 	while (vport_cursor_next(&cursor)) {
-		struct stored_nic one = {.nic = vm_nic_of_spec(arena, cursor.spec),
-					 .record = vm_record_of(arena, cursor.spec)};
-		const struct string_list macs =
-			list_items(arena, string_map_get(&one.record.platform, "macs"));
+		struct present_nic nic = {.own = recorded_nic_of(arena, cursor.spec)};
 
-		one.in_force = vm_record_in_force(arena, &one.record, spec_follower(cursor.spec));
-		if (macs.nr)
-			one.mac = macs.items[0];
-		if (streq(one.nic.vm_id, vm_id) && !spec_is_host(cursor.spec))
-			*list_push(arena, &nics) = one;
+		nic.in_force = vm_record_in_force(arena, &nic.own.record, nic.own.is_followed);
+		if (streq(nic.own.nic.vm_id, vm_id) && spec_has_vm_facts(cursor.spec) &&
+		    !cursor.by_pattern && cursor.liveness != LIVENESS_ENDED)
+			*list_push(arena, &missing->nics) = nic;
 	}
-	return nics;
 }
 
-/* Returns the NIC that has taken the place of a former one, or NULL. */
-static const struct stored_nic *find_successor(const struct stored_nics *present,
-					       const struct stored_nic *former)
+static void add_lacking(struct missing *missing, const struct string_map *settings,
+			const struct present_nic *nic, const char *why)
 {
-	list_for_each (nic, present)
-		if (streq(nic->mac, former->mac))
-			return nic;
-	list_for_each (nic, present)
-		if (streq(nic->nic.id, former->nic.id))
-			return nic;
-	return NULL;
-}
-
-static void add_lacking(struct arena *arena, struct string_map *missed,
-			const struct string_map *settings, const struct stored_nic *nic)
-{
-	list_for_each (setting, settings)
-		if (!vm_record_get(&nic->record, setting->key) &&
-		    !streq(string_map_get(&nic->in_force, setting->key), setting->value))
-			settings_put(arena, missed, setting->key, setting->value);
-}
-
-/* Whether an operator has changed the VM since the former vport went. Whoever describes a new VM by
- * hand under an old name misses nothing. */
-static bool is_superseded(const struct stored_nic *former, const struct stored_nic *newest,
-			  bool is_same_vm)
-{
-	if (is_same_vm)
-		return newest->record.version > former->record.version;
-	return begins_with(newest->nic.vm_id, VM_MANUAL) && vm_record_is_used(&newest->record);
-}
-
-static bool has_newer_version(const struct stored_nics *nics, const struct stored_nic *nic)
-{
-	list_for_each (other, nics)
-		if (other->record.since == nic->record.since &&
-		    other->record.version > nic->record.version)
-			return true;
-	return false;
-}
-
-/* Returns a sentence on what the present NICs lack of the former ones' settings, or NULL. */
-static const char *describe_missed(struct arena *arena, const struct stored_nics *present,
-				   const struct stored_nics *formers, const char *name)
-{
-	const struct stored_nic *newest = present->items;
-	const char *why = "it has the id of an earlier VM, but another MAC, and so";
-	struct string_list options = {};
-	struct string_map missed = {};
-
-	list_for_each (nic, present)
-		if (nic->record.version > newest->record.version)
-			newest = nic;
-	list_for_each (former, formers) {
-		const struct stored_nic *successor = find_successor(present, former);
-		const bool has_mac = successor && streq(successor->mac, former->mac);
-		const bool is_same_vm = has_mac || (former->record.since &&
-						    former->record.since == newest->record.since);
-		const size_t nr_before = missed.nr;
-
-		if (is_superseded(former, newest, is_same_vm) || has_newer_version(formers, former))
+	list_for_each (setting, settings) {
+		if (vm_record_get(&nic->own.record, setting->key) ||
+		    streq(string_map_get(&nic->in_force, setting->key), setting->value))
 			continue;
-		add_lacking(arena, &missed, &former->record.vm, newest);
-		if (successor || !is_same_vm)
-			add_lacking(arena, &missed, &former->record.nic,
-				    successor ? successor : newest);
-		if (is_same_vm && missed.nr > nr_before)
-			why = has_mac ? "it has returned, but"
-				      : "a NIC of it has a new MAC, and so";
+		settings_put(missing->arena, &missing->settings, setting->key, setting->value);
+		missing->why = why;
 	}
-	list_for_each (setting, &missed)
+}
+
+/* Adds what the record has for the NICs with this id, or for all if that is NULL. */
+static void add_lacking_of_nics(struct missing *missing, const struct facts *facts, const char *id,
+				const struct present_nic *nic, const char *why)
+{
+	const struct string_map bound = facts_below(missing->arena, facts, FACT_BOUND_NIC);
+
+	list_for_each (other, &bound) {
+		const struct vm_record record =
+			vm_record_of_facts(missing->arena, facts, other->key);
+
+		if (!id ||
+		    (streq(other->value, id) && !string_list_has(&nic->own.keys, other->key)))
+			add_lacking(missing, &record.nic, nic, why);
+	}
+}
+
+static void compare_own_record(struct db *db, struct missing *missing,
+			       const struct present_nic *nic)
+{
+	const struct vm_facts found = vm_facts_of(db, missing->arena, &nic->own);
+	const struct vm_record record = vm_facts_record(missing->arena, &found, &nic->own);
+
+	list_for_each (id, &found.ids)
+		string_list_add(missing->arena, &missing->ids, *id);
+	if (record.version != nic->own.record.version)
+		return;
+	add_lacking(missing, &record.vm, nic, "it has returned, but");
+	add_lacking(missing, &record.nic, nic, "it has returned, but");
+	add_lacking_of_nics(missing, &found.facts, nic->own.nic.id, nic,
+			    "a NIC of it has a new MAC, and so");
+}
+
+/* Whoever describes a new VM by hand under an old name misses nothing. */
+static void compare_earlier_records(struct db *db, struct missing *missing, const char *vm_id)
+{
+	const char *why = "it has the id of an earlier VM, but another MAC, and so";
+	const struct present_nic *first = missing->nics.items;
+	struct arena *arena = missing->arena;
+	struct string_list ids = {};
+
+	if (!begins_with(vm_id, VM_MANUAL) || !vm_record_is_used(&first->own.record))
+		ids = saved_facts_find(db, arena, arena_printf(arena, INDEX_VM_ID "%s", vm_id),
+				       VM_RECORDS_MAX);
+	list_for_each (id, &ids) {
+		const struct facts facts = saved_facts(db, arena, *id);
+		const struct vm_record record = vm_record_of_facts(arena, &facts, NULL);
+
+		/* The earlier VM may live on under another id. */
+		if (string_list_has(&missing->ids, *id) || vm_facts_vports(db, arena, &facts).nr)
+			continue;
+		add_lacking(missing, &record.vm, first, why);
+		add_lacking_of_nics(missing, &facts, NULL, first, why);
+	}
+}
+
+/* Returns a sentence on what the VM lacks of the inventory's settings, or NULL. */
+static const char *describe_missed(struct db *db, struct missing *missing, const char *vm_id)
+{
+	struct arena *arena = missing->arena;
+	struct string_list options = {};
+	const char *name;
+
+	read_present_nics(db, missing, vm_id);
+	if (!missing->nics.nr)
+		return NULL;
+	list_for_each (nic, &missing->nics)
+		compare_own_record(db, missing, nic);
+	compare_earlier_records(db, missing, vm_id);
+	list_for_each (setting, &missing->settings)
 		*list_push(arena, &options) = as_options(arena, setting->key, setting->value);
 	if (!options.nr)
 		return NULL;
+	name = quoted_for_shell(arena, unique_name(db, arena, &missing->nics.items[0].own.nic));
 	return arena_printf(arena,
 			    "%s has not got `%.600s`; give that by `dfwctl vport set %s`, or run "
 			    "`dfwctl vm forget %s`",
-			    why, strings_joined(arena, &options, " "), name, name);
+			    missing->why, strings_joined(arena, &options, " "), name, name);
 }
 
-struct string_map vm_notices_missed(struct db *db, struct arena *arena)
+struct string_map vm_notices_missed(struct vport_editor *editor, struct arena *arena)
 {
-	const struct string_list ids = store_reused_ids(db, arena, NOTICES_MAX);
 	struct string_map notices = {};
 
-	list_for_each (id, &ids) {
-		_cleanup_selection_ struct vport_selection selection = {};
+	dict_for_each_key (vm_id, &editor->inventory.suspects) {
 		_cleanup_arena_ struct arena scratch = {};
-		struct stored_nics present, formers;
-		const struct vm_nic *first;
-		const char *text;
+		struct missing missing = {.arena = &scratch};
+		const char *text = describe_missed(editor->instance->db, &missing, vm_id);
 
-		select_by_vm(&selection, *id);
-		present = read_nics_of_vm(&scratch, store_select_vports(db, &selection), *id);
-		if (!present.nr)
+		if (!text) {
+			dict_remove(&editor->inventory.suspects, vm_id);
 			continue;
-		first = &present.items[0].nic;
-		formers = read_nics_of_vm(&scratch, store_former_vports(db, *id), *id);
-		text = describe_missed(
-			&scratch, &present, &formers,
-			quoted_for_shell(&scratch, unique_name(db, &scratch, first)));
-		if (text)
-			*list_push(arena, &notices) = (struct string_entry){
-				arena_strdup(arena, first->vm), arena_strdup(arena, text)};
+		}
+		*list_push(arena, &notices) =
+			(struct string_entry){arena_strdup(arena, missing.nics.items[0].own.nic.vm),
+					      arena_strdup(arena, text)};
+		if (notices.nr == NOTICES_MAX)
+			break;
 	}
+	return notices;
+}
+
+struct string_map vm_notices_underived(const struct vport_editor *editor, struct arena *arena)
+{
+	struct string_map notices = {};
+
+	dict_for_each (text, &editor->inventory.failed)
+		if (notices.nr < NOTICES_MAX)
+			*list_push(arena, &notices) = (struct string_entry){dict_key(text), text};
+	return notices;
+}
+
+/* ---- Changes that have lost ------------------------------------------------------------------ */
+
+static const char *describe_write(struct arena *arena, const struct fact *fact)
+{
+	const char *setting = fact_setting(fact->key);
+	const char *option = as_options(arena, setting, fact->value);
+	char at[32];
+
+	if (streq(setting, FACT_NETWORK))
+		option = arena_printf(arena, "--network %s",
+				      quoted_for_shell(arena, string_or(fact->value, "")));
+	return arena_printf(arena, "`%s` (host %s, %s)", option,
+			    fact->host[0] ? fact->host : "unknown",
+			    time_text(fact->clock / 1000, at));
+}
+
+static const char *name_of_record(struct arena *arena, const struct facts *facts)
+{
+	const struct string_map ids = facts_below(arena, facts, FACT_BOUND_ID);
+
+	if (ids.nr)
+		return ids.items[0].value;
+	return arena_printf(arena, POLICY_MACHINE "%s",
+			    string_or(facts_value(facts, FACT_MACHINE), ""));
+}
+
+struct string_map vm_notices_lost(struct db *db, struct arena *arena)
+{
+	_cleanup_query_ struct db_query query = saved_facts_below(db, INDEX_LOST);
+	struct string_map notices = {};
+	struct facts facts;
+
+	while (notices.nr < NOTICES_MAX && saved_facts_next(&query, arena, &facts))
+		list_for_each (fact, &facts)
+			if (fact_has_lost(&facts, fact) && fact_setting(fact->key))
+				*list_push(arena, &notices) = (struct string_entry){
+					name_of_record(arena, &facts),
+					arena_printf(arena,
+						     "%s has lost to %s, which was made without "
+						     "knowledge of it",
+						     describe_write(arena, fact),
+						     describe_write(arena, facts_find(&facts,
+										      fact->key)))};
 	return notices;
 }

@@ -4,9 +4,9 @@
 #include "libdfw/store/vports.h"
 #include "loader/vms/privileges.h"
 #include "loader/state/vports.h"
-#include "ops/flows/flow_log_gaps.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
+#include "libdfw/store/vm_facts.h"
 
 /* ---- The NICs of this host ------------------------------------------------------------------- */
 
@@ -55,11 +55,13 @@ struct vm_record vm_record_of_vports(struct arena *arena, const struct vm_vports
 
 /* ---- The heritage of a new NIC --------------------------------------------------------------- */
 
-/* A vport with the id of the new NIC's VM. It may be that of an earlier VM with this id. */
+/* A vport with the id of the new NIC's VM, which may be that of an earlier VM with this id. Or else
+ * what the inventory has for the NIC. */
 struct relative {
 	struct vm_record record;
 	struct vm_nic nic;
 	struct vport *here; /* if it is a vport of this host that speaks for its VM */
+	bool is_inventory;
 	bool is_gone;
 	bool is_trusted;
 };
@@ -73,7 +75,7 @@ struct heir {
 	const struct vport_spec *spec;
 	const struct platform_write *platform;
 	struct vm_nic nic;
-	struct string_list macs; /* of this NIC */
+	struct string_list macs, keys; /* of this NIC; see nic_keys_of() */
 };
 
 static struct string_list macs_of(struct arena *arena, const struct vm_record *record)
@@ -92,18 +94,18 @@ static struct relative *add_relative(struct arena *arena, struct relatives *rela
 }
 
 static void add_stored(const struct heir *heir, struct relatives *relatives,
-		       struct vport_cursor stored, bool are_gone)
+		       struct vport_cursor stored)
 {
 	_cleanup_cursor_ struct vport_cursor cursor = stored;
 
 	while (vport_cursor_next(&cursor)) {
 		struct relative *relative;
 
-		if ((!cursor.host && !are_gone) || spec_is_host(cursor.spec) ||
+		if (!cursor.host || spec_is_host(cursor.spec) ||
 		    !streq(vm_nic_of_spec(heir->arena, cursor.spec).vm_id, heir->nic.vm_id))
 			continue;
 		relative = add_relative(heir->arena, relatives, cursor.spec);
-		relative->is_gone = are_gone || cursor.liveness == LIVENESS_ENDED;
+		relative->is_gone = cursor.liveness == LIVENESS_ENDED;
 		relative->is_trusted = cursor.is_trusted;
 	}
 }
@@ -117,9 +119,8 @@ static struct relatives find_relatives(const struct vport_editor *editor, const 
 	struct db *db = editor->instance->db;
 	struct relatives relatives = {};
 
-	add_stored(heir, &relatives, store_former_vports(db, heir->nic.vm_id), true);
 	select_by_vm(&selection, heir->nic.vm_id);
-	add_stored(heir, &relatives, store_select_vports(db, &selection), false);
+	add_stored(heir, &relatives, store_select_vports(db, &selection));
 	list_for_each (vport, &own) {
 		struct relative *relative;
 
@@ -146,6 +147,8 @@ static bool has_any_mac(const struct heir *heir, const struct relative *relative
 
 static bool is_same_nic(const struct heir *heir, const struct relative *relative)
 {
+	if (relative->is_inventory)
+		return true;
 	if (heir->platform && heir->platform->has_lasting_id)
 		return streq(relative->nic.id, heir->nic.id);
 	if (!heir->platform && !heir->macs.nr)
@@ -165,17 +168,57 @@ static bool is_same_vm(const struct heir *heir, const struct relative *relative)
 	return heir->platform->has_lasting_id || has_any_mac(heir, relative, &heir->platform->macs);
 }
 
-/* A NIC whose latest record has no version has begun anew since the earlier ones. */
-static bool is_outdated(const struct heir *heir, const struct relatives *relatives,
-			const struct relative *relative)
+static struct vm_facts find_facts(struct db *db, const struct heir *heir,
+				  const struct relatives *relatives)
 {
-	const struct relative *latest = NULL;
+	struct arena *arena = heir->arena;
+	const char *vm_id = heir->nic.vm_id;
+	struct vm_facts found = {};
 
-	list_for_each (other, relatives)
-		if (is_same_nic(heir, other))
-			latest = other;
-	return relative->is_gone && is_same_nic(heir, relative) && relative != latest &&
-	       latest->is_trusted && !latest->record.version;
+	vm_facts_add_nics(db, arena, &found, vm_id, &heir->keys);
+	if (heir->platform && heir->platform->has_lasting_id)
+		vm_facts_add(db, arena, &found, arena_printf(arena, INDEX_VM_ID "%s", vm_id));
+	else if (heir->platform)
+		vm_facts_add_nics(db, arena, &found, vm_id, &heir->platform->macs);
+	list_for_each (relative, relatives) {
+		const struct string_list keys =
+			nic_keys_of(arena, &relative->record, relative->nic.id);
+
+		if (!heir->platform && is_same_vm(heir, relative))
+			vm_facts_add_nics(db, arena, &found, vm_id, &keys);
+	}
+	return found;
+}
+
+/* Returns the key under which the inventory has the heir, or NULL. */
+static const char *find_nic_key(const struct heir *heir, const struct facts *facts)
+{
+	const struct string_map bound = facts_below(heir->arena, facts, FACT_BOUND_NIC);
+	const char *key = nic_key_bound(facts, &heir->keys);
+
+	list_for_each (nic, &bound)
+		if (!key && heir->platform && heir->platform->has_lasting_id &&
+		    streq(nic->value, heir->nic.id))
+			key = nic->key;
+	return key;
+}
+
+/* Puts the inventory's record first, so that it wins against a vport's of the same version. */
+static void add_inventory(struct db *db, const struct heir *heir, struct relatives *relatives)
+{
+	const struct vm_facts found = find_facts(db, heir, relatives);
+	struct relative own = {.is_inventory = true, .is_gone = true, .is_trusted = true};
+
+	if (!found.ids.nr)
+		return;
+	own.record =
+		vm_record_of_facts(heir->arena, &found.facts, find_nic_key(heir, &found.facts));
+	list_for_each (fact, &found.facts)
+		if (fact->plain && fact->value && fact_setting(fact->key))
+			own.is_trusted = false;
+	list_push(heir->arena, relatives);
+	memmove(relatives->items + 1, relatives->items, (relatives->nr - 1) * sizeof(own));
+	relatives->items[0] = own;
 }
 
 /* Returns the relatives that belong to the heir's VM. A record's first version also tells that. */
@@ -185,11 +228,10 @@ static struct relatives select_family(const struct heir *heir, const struct rela
 	uint32_t since = 0;
 
 	list_for_each (relative, relatives)
-		if (is_same_vm(heir, relative) && !is_outdated(heir, relatives, relative))
+		if (is_same_vm(heir, relative))
 			since = MAX(since, relative->record.since);
 	list_for_each (relative, relatives)
-		if ((is_same_vm(heir, relative) || (since && relative->record.since == since)) &&
-		    !is_outdated(heir, relatives, relative))
+		if (is_same_vm(heir, relative) || (since && relative->record.since == since))
 			*list_push(heir->arena, &family) = *relative;
 	return family;
 }
@@ -229,7 +271,7 @@ static void inherit_nics_settings(const struct heir *heir, const struct relative
 
 	list_for_each (relative, family)
 		if (is_same_nic(heir, relative) &&
-		    (!last || relative->record.version >= last->record.version))
+		    (!last || relative->record.version > last->record.version))
 			last = relative;
 	if (!last)
 		return;
@@ -294,14 +336,18 @@ struct vm_heritage vm_find_heritage(const struct vport_editor *editor, struct ar
 	struct vm_record own;
 	bool is_trusted = true;
 
-	if (!spec_is_host(spec))
-		relatives = find_relatives(editor, &heir);
-	if (!relatives.nr)
+	if (spec_is_host(spec))
 		return heritage;
 	own = vm_record_of(arena, spec);
 	heir.macs = macs_of(arena, &own);
+	heir.keys = nic_keys_of(arena, &own, heir.nic.id);
+	relatives = find_relatives(editor, &heir);
+	add_inventory(editor->instance->db, &heir, &relatives);
+	heritage.last_version = vm_facts_last_since(editor->instance->db, heir.nic.vm_id);
+	if (!relatives.nr)
+		return heritage;
 	list_for_each (relative, &relatives)
-		if (relative->is_trusted)
+		if (relative->is_trusted || relative->is_inventory)
 			heritage.last_version =
 				MAX(heritage.last_version, relative->record.version);
 	family = select_family(&heir, &relatives);
@@ -392,16 +438,22 @@ static void hand_over(const struct vport_editor *editor, struct arena *arena,
 		      struct vm_record *record)
 {
 	const char *vm_id = json_text_or(request, "vm_id", spec->vm_id);
+	const struct vm_vports others = vm_vports_of(editor, arena, vm_id, spec->name);
+	struct vm_record before;
 
 	if (!streq(vm_id, spec->vm_id)) {
-		const struct vm_vports others = vm_vports_of(editor, arena, vm_id, spec->name);
 		const struct vm_record vm = vm_record_of_vports(arena, &others);
 
 		vm_record_leave(arena, record);
 		if (vm.version)
 			vm_record_join(arena, record, &vm);
 	}
+	record_copy(vm_record, arena, &before, record);
 	vm_record_hand_over(arena, record, request);
+	/* The VM keeps its settings until the platform has given them to its last NIC. */
+	list_for_each (other, &others)
+		if (!spec_follower((*other)->spec))
+			record->vm = before.vm;
 }
 
 /* Whether the guest has come from another cluster of its platform, or its own cluster's name has

@@ -27,10 +27,6 @@ enum flow_log_loss {
 	LOSS_SILENT,		/* a host has not answered */
 };
 
-/* Whether a vport has ever migrated. The low 24 bits of its epoch are its host's id, and the bits
- * above count the owners that it has had. */
-#define EPOCH_HAS_MOVED(epoch) ((uint64_t)(epoch) >> 24 > 1)
-
 #define MAX_GAPS 3 /* gaps listed per host and reason; the last one absorbs all later ones */
 
 #endif

@@ -3,6 +3,7 @@
 #include "ops/vports/quarantine.h"
 #include "ops/vports/sought_addresses.h"
 #include "ops/rpc/link.h"
+#include "ops/vports/inventory_sync.h"
 
 RECORD_DEFINE(dfwd_hello, DFWD_HELLO_FIELDS);
 RECORD_DEFINE(vport_news, VPORT_NEWS_FIELDS);
@@ -47,6 +48,10 @@ LINK_OPERATION(link_policy_flip, "link-policy-flip", IN_DFWD);
 LINK_OPERATION(link_policy_save, "link-policy-save", IN_DFWD);
 LINK_OPERATION(link_change, "link-change", IN_DFWD);
 LINK_OPERATION(link_quarantines, "link-quarantines", IN_DFWD);
+LINK_OPERATION(link_inventory_open, "link-inventory-open", IN_DFWD);
+LINK_OPERATION(link_inventory, "link-inventory", IN_DFWD);
+LINK_OPERATION(link_inventory_fetch, "link-inventory-fetch", IN_DFWD);
+LINK_OPERATION(link_inventory_unsent, "link-inventory-unsent", IN_DFWSYNCD);
 LINK_OPERATION(link_quarantined, "link-quarantined", IN_DFWSYNCD);
 LINK_OPERATION(link_remote_vports, "link-remote-vports", IN_DFWD);
 LINK_OPERATION(link_vport_watch, "link-vport-watch", IN_DFWD);

@@ -67,6 +67,10 @@
 	  "correct the tag where it was set, or let the policy test both spellings with `nocase`") \
 	X(SETTINGS_MISSED, "settings-missed", false, \
 	  "give the VM the settings that it should have, and run `dfwctl vm forget VM`") \
+	X(CHANGE_LOST, "change-lost", false, \
+	  "give the setting again, with the value that is to hold") \
+	X(RECORD_NOT_REALISED, "record-not-realised", true, \
+	  "remove the cause, or change the VM; dfwd tries again every few seconds") \
 	X(VPORT_MONITORING, "vport-monitoring", false, \
 	  "check `dfwctl vport readiness`, and end monitor mode with `dfwctl vport set VPORT " \
 	  "--mode enforce --confirm 10m`") \

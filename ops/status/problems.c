@@ -263,6 +263,10 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->evadable_denials)
 		add_problem(at, PROBLEM_DENIAL_EVADABLE, "rule %s rests on %s", one->key,
 			    one->value);
+	list_for_each (one, &dfwd->lost_changes)
+		add_problem(about(at, one->key), PROBLEM_CHANGE_LOST, "%s", one->value);
+	list_for_each (one, &dfwd->underived)
+		add_problem(at, PROBLEM_RECORD_NOT_REALISED, "%s", one->value);
 	list_for_each (one, &dfwd->missed)
 		add_problem(about(at, one->key), PROBLEM_SETTINGS_MISSED, "%s", one->value);
 	list_for_each (one, &dfwd->without_address)

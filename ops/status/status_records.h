@@ -159,6 +159,10 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	F(string_map, missed, VIEWER,                                                              \
 	  "by VM of any host: what it lacks of the settings of an earlier one with its id",        \
 	  .omit_empty = true)                                                                      \
+	F(string_map, lost_changes, VIEWER,                                                        \
+	  "by VM or machine: a change that has lost to one from another host", .omit_empty = true) \
+	F(string_map, underived, VIEWER, "by VM: why its vport lacks a change of its record",      \
+	  .omit_empty = true)                                                                      \
 	F(string_map, without_address, VIEWER,                                                     \
 	  "by running vport without a known address: a denial that selects it as a peer",          \
 	  .omit_empty = true)                                                                      \

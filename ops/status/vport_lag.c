@@ -93,3 +93,21 @@ struct string_list vport_lag_find_hosts(const struct dfw_context *context, struc
 		sleep_ms(pause_ms);
 	}
 }
+
+bool vport_lag_catch_up(const struct dfw_context *context, struct arena *arena)
+{
+	const uint64_t end_ns = monotonic_ns() + SPREAD_NS;
+	uint64_t goal = 0;
+
+	for (;; sleep_ms(FIRST_PAUSE_MS)) {
+		const struct registry_progress all = ask_for_progress(context, arena, NULL);
+
+		if (!goal || is_below(all.published, goal))
+			goal = all.published;
+		list_for_each (one, &all.hosts)
+			if (!one->host && !is_below(one->received, goal))
+				return true;
+		if (monotonic_ns() >= end_ns)
+			return false;
+	}
+}

@@ -10,4 +10,8 @@
 struct string_list vport_lag_find_hosts(const struct dfw_context *context, struct arena *arena,
 					const struct cluster_status *cluster);
 
+/* Waits a few seconds at most until this host has the vports that the live hosts have published by
+ * now. Returns false if it has not. */
+bool vport_lag_catch_up(const struct dfw_context *context, struct arena *arena);
+
 #endif

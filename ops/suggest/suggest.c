@@ -23,6 +23,7 @@
 #include "ops/flows/naming.h"
 #include "policy/followed.h"
 #include "ops/vports/vport_view.h"
+#include "libdfw/model/vports/vm.h"
 
 RECORD_DEFINE(given_flow, GIVEN_FLOW_FIELDS);
 ENUM_DEFINE(blocked_cause, [BLOCKED_DENIED] = "denied", [BLOCKED_MONITORED] = "monitored",

@@ -4,10 +4,8 @@
 #include "libdfw/control/audit_log.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/vports.h"
-#include "ops/cluster/cluster_records.h"
 #include "ops/rpc/instance.h"
-
-#define SPREAD_MS 5000 /* how long to wait for a change to reach the hosts */
+#include "ops/vports/inventory_sync.h"
 
 ENUM_DEFINE(machine_action, [MACHINE_PUT] = "put", [MACHINE_ADD] = "add", [MACHINE_SET] = "set",
 	    [MACHINE_DEL] = "del");
@@ -20,10 +18,21 @@ RECORD_DEFINE(machine_apply_arguments, MACHINE_APPLY_ARGUMENTS_FIELDS);
 RECORD_DEFINE(machine_set_arguments, MACHINE_SET_ARGUMENTS_FIELDS);
 RECORD_DEFINE(machine_del_arguments, MACHINE_DEL_ARGUMENTS_FIELDS);
 RECORD_DEFINE(machine_outcome, MACHINE_OUTCOME_FIELDS);
-RECORD_DEFINE(machine_changes, MACHINE_CHANGES_FIELDS);
-RECORD_DEFINE(all_machines, ALL_MACHINES_FIELDS);
+RECORD_DEFINE(machine_answer, MACHINE_ANSWER_FIELDS);
 
 /* ---- machine-list, machine-show -------------------------------------------------------------- */
+
+static int describe_machine(struct db *db, struct arena *arena, const struct machine *machine,
+			    struct machine_info *info)
+{
+	struct vport_conflict *conflict;
+	const int r = saved_machine_conflict(db, machine->name, arena, &conflict);
+
+	info->machine = *machine;
+	if (conflict)
+		info->conflict = conflict_text_of_machine(conflict, arena);
+	return r;
+}
 
 static int list_machines(const struct dfw_context *context, struct arena *arena,
 			 const struct empty *arguments, struct machine_info_list *result)
@@ -37,37 +46,27 @@ static int list_machines(const struct dfw_context *context, struct arena *arena,
 		r = store_open_vports(context->instance, &db);
 	if (r == 0)
 		r = saved_machines_read(db, arena, &machines);
-	if (r < 0)
-		return r;
-	list_for_each (machine, &machines) {
-		struct machine_info *info = list_push(arena, result);
-		struct vport_conflict *conflict;
-
-		info->machine = *machine;
-		r = saved_machine_conflict(db, machine->name, arena, &conflict);
-		if (r < 0)
-			return r;
-		if (conflict)
-			info->conflict = conflict_text_of_machine(conflict, arena);
-	}
-	return 0;
+	for (size_t i = 0; r == 0 && i < machines.nr; i++)
+		r = describe_machine(db, arena, &machines.items[i], list_push(arena, result));
+	return r;
 }
 OPERATION_RUNS(machine_list, list_machines);
 
 static int show_machine(const struct dfw_context *context, struct arena *arena,
 			const struct machine_query *arguments, struct machine_info *result)
 {
-	struct machine_info_list all = {};
-	const int r = list_machines(context, arena, NULL, &all);
+	_cleanup_db_ struct db *db = NULL;
+	const struct machine *machine;
+	int r = instance_check_state(context->instance);
 
+	if (r == 0)
+		r = store_open_vports(context->instance, &db);
 	if (r < 0)
 		return r;
-	list_for_each (info, &all)
-		if (streq(info->machine.name, machine_plain_name(arguments->name))) {
-			*result = *info;
-			return 0;
-		}
-	return fail_invalid("there is no machine \"%.80s\"", arguments->name);
+	machine = saved_machine(db, arena, machine_plain_name(arguments->name));
+	if (!machine)
+		return fail_invalid("there is no machine \"%.80s\"", arguments->name);
+	return describe_machine(db, arena, machine, result);
 }
 OPERATION_RUNS(machine_show, show_machine);
 
@@ -91,74 +90,29 @@ void machine_changes_audit(struct audited_request *audited,
 	audit_add_changes(audited, before, after);
 }
 
-static bool only_deletes(const struct machine_change_list *changes)
-{
-	list_for_each (change, changes)
-		if (change->after)
-			return false;
-	return true;
-}
-
-/* A host that does not know machines would let pass what a rule by their tags denies. One that does
- * not answer now is reported by `status` when it returns. */
-static int check_releases(const struct dfw_context *context, struct arena *arena)
-{
-	const struct ask_arguments request = {.command = operation_host.name};
-	struct query_outcome_list outcomes;
-	const int r = operation_invoke(ask, context, arena, &request, &outcomes);
-
-	if (r < 0)
-		return r;
-	list_for_each (outcome, &outcomes) {
-		struct member_report report;
-
-		if (!outcome->answer ||
-		    record_decode(member_report, outcome->answer, arena, &report) < 0)
-			continue;
-		if (!report.knows_machines)
-			return fail_invalid("host %s runs a release that does not know machines "
-					    "outside: upgrade it first; nothing was changed",
-					    outcome->host);
-	}
-	return 0;
-}
-
-static int apply_in_cluster(const struct dfw_context *context, struct arena *arena,
-			    const struct machine_apply_arguments *arguments,
-			    struct machine_outcome *result)
-{
-	struct machine_changes publication = {.who = audit_user(context->user)};
-	struct machine_apply_arguments trial = *arguments;
-	struct awaited_change awaited = {.machines = true};
-	int r;
-
-	trial.options.dry_run = true;
-	r = operation_invoke(machine_write, context, arena, &trial, result);
-	if (r == 0 && !only_deletes(&result->changes))
-		r = check_releases(context, arena);
-	if (r < 0 || arguments->options.dry_run)
-		return r;
-	result->dry_run = false;
-	if (!result->changed)
-		return 0;
-	publication.changes = result->changes;
-	r = operation_invoke(machine_publish, context, arena, &publication, &awaited.published);
-	if (r < 0)
-		return r;
-	wait_for_change(context, awaited, SPREAD_MS);
-	return 0;
-}
-
 static int apply_machines(const struct dfw_context *context, struct arena *arena,
 			  const struct machine_apply_arguments *arguments,
 			  struct machine_outcome *result)
 {
-	if (!in_cluster(context->instance))
-		return operation_invoke(machine_write, context, arena, arguments, result);
-	if (context->local || context->host)
+	struct machine_answer answer;
+	struct empty unused;
+	int r = 0;
+
+	if ((context->local || context->host) && in_cluster(context->instance))
 		return fail_invalid("machines outside are the same on all hosts");
-	return apply_in_cluster(context, arena, arguments, result);
+	if (!arguments->options.dry_run)
+		r = operation_invoke(inventory_may_decide, context, arena, NULL, &unused);
+	if (r == 0)
+		r = operation_invoke(machine_write, context, arena, arguments, &answer);
+	if (r < 0)
+		return r;
+	*result = answer.outcome;
+	inventory_wait(
+		context, arena,
+		&(struct inventory_change){answer.fact, result->changes.nr, .has_machines = true});
+	return 0;
 }
+
 OPERATION_RUNS(machine_apply, apply_machines);
 
 static int edit_one_machine(const struct dfw_context *context, struct arena *arena,
@@ -255,19 +209,4 @@ const struct operation operation_machine_write = {
 	.audited_as = "machine-apply",
 	.writes = true,
 	.runner = IN_DFWD,
-};
-
-const struct operation operation_machine_publish = {
-	.name = "machine-publish",
-	.signature = signature_of_machine_publish,
-	.audited_as = "machine-apply",
-	.writes = true,
-	.runner = IN_DFWSYNCD,
-};
-
-const struct operation operation_link_machines = {
-	.name = "link-machines",
-	.signature = signature_of_link_machines,
-	.runner = IN_DFWD,
-	.link_only = true,
 };

@@ -2,13 +2,11 @@
 #ifndef DFW_OPS_MACHINES_H
 #define DFW_OPS_MACHINES_H
 
-/* The operations on machines outside. Each change is a list of edits, which dfwd checks and turns
- * into whole records. A lone dfwd then applies these. In a cluster they become one entry of the
- * cluster log, from which each dfwsyncd gives its dfwd all machines. */
+/* The operations on machines outside. Each change is a list of edits, which dfwd checks and writes
+ * into the inventory. */
 
 #include "libdfw/model/checks.h"
 #include "libdfw/model/vports/machines.h"
-#include "ops/groups/changes.h"
 #include "ops/vports/vport_records.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
@@ -39,6 +37,7 @@ ENUM_DECLARE(machine_action);
 	F(optional_string, network, OPERATOR, "its network; \"\": the default one",           \
 	  .omit_empty = true)                                                                 \
 	F(optional_string_map, tags, OPERATOR, "all its tags", .omit_empty = true)            \
+	F(value_changes, values, OPERATOR, "", .embedded = true)                              \
 	F(tag_changes, tag_changes, OPERATOR, "sets single tags; null removes one",           \
 	  .omit_empty = true)
 RECORD_DECLARE(machine_settings, MACHINE_SETTINGS_FIELDS);
@@ -88,22 +87,12 @@ OPERATION_DECLARE(machine_apply, machine_apply_arguments, machine_outcome);
 
 /* ---- Requests to the daemons ----------------------------------------------------------------- */
 
-/* Checks the edits in dfwd, and applies them. A member of a cluster takes only a dry run. */
-OPERATION_DECLARE(machine_write, machine_apply_arguments, machine_outcome);
-
-#define MACHINE_CHANGES_FIELDS(F)                                                        \
-	F(machine_change_list, changes, OPERATOR, "at most one change for each machine", \
-	  .required = true)                                                              \
-	F(optional_string, who, OPERATOR, "the author, for the cluster log")
-RECORD_DECLARE(machine_changes, MACHINE_CHANGES_FIELDS);
-/* Appends the changes to the cluster log, unless that has another version of one of the machines
- * than its `before`. */
-OPERATION_DECLARE(machine_publish, machine_changes, published_change);
-
-#define ALL_MACHINES_FIELDS(F) F(machine_list, machines, OPERATOR, "sorted by name")
-RECORD_DECLARE(all_machines, ALL_MACHINES_FIELDS);
-/* Replaces dfwd's machines by those of the cluster log. It is asked on the link of the daemons. */
-OPERATION_DECLARE(link_machines, all_machines, empty);
+#define MACHINE_ANSWER_FIELDS(F)                                    \
+	F(machine_outcome, outcome, OPERATOR, "", .embedded = true) \
+	F(optional_string, fact, OPERATOR, "one that the change has added to the inventory")
+RECORD_DECLARE(machine_answer, MACHINE_ANSWER_FIELDS);
+/* Checks the edits in dfwd, and applies them. */
+OPERATION_DECLARE(machine_write, machine_apply_arguments, machine_answer);
 
 struct audited_request;
 /* Adds the changes to a request's entry of the audit log. */

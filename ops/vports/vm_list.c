@@ -5,10 +5,17 @@
 #include "ops/policy/revisions.h"
 #include "ops/vports/vms.h"
 #include "policy/followed.h"
+#include "libdfw/store/vm_facts.h"
+#include "libdfw/store/vports.h"
+#include "ops/rpc/instance.h"
+#include "ops/status/vport_lag.h"
+#include "libdfw/control/request.h"
+#include "common/base/clock.h"
 
 RECORD_DEFINE(vm_setting, VM_SETTING_FIELDS);
 RECORD_DEFINE(vm_settings, VM_SETTINGS_FIELDS);
 RECORD_DEFINE(vm_info, VM_INFO_FIELDS);
+RECORD_DEFINE(vm_list_arguments, VM_LIST_ARGUMENTS_FIELDS);
 RECORD_DEFINE(vm_show_arguments, VM_SHOW_ARGUMENTS_FIELDS);
 
 static json_t *json_of_vport(struct arena *arena, const struct vport_info *vport)
@@ -181,6 +188,20 @@ static void ask_owners(const struct dfw_context *context, struct arena *arena,
 	}
 }
 
+/* dfwd has derived a later record than the registry has if the vport's host is away, or has only
+ * just taken a change. */
+static void take_derived(struct db *db, struct arena *arena, struct vport_info *vport)
+{
+	struct vport_status *status = &vport->status;
+	const uint32_t version = status->record ? status->record->version : 0;
+	json_t *entry;
+
+	if (!status->host || store_get_newer_vport(db, arena, status->uuid, version, &entry) < 0)
+		return;
+	record_decode(vport_settings, entry, arena, &status->settings);
+	record_decode(optional_vm_record, json_object_get(entry, "record"), arena, &status->record);
+}
+
 static struct vm_nic nic_of_vport(struct arena *arena, const struct vport_info *vport)
 {
 	const struct vm_nic nic = {.vport = vport->name,
@@ -208,11 +229,14 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 	const struct policy_view *view = context->view;
 	struct vport_info_list vports;
 	struct vm_selection named = {};
+	_cleanup_db_ struct db *db = NULL;
 	struct vm_nics known = {};
 	int r = operation_invoke(vport_list, context, arena, NULL, &vports);
 
 	if (r < 0)
 		return r;
+	if (!context->local && !context->host)
+		store_open_vports(context->instance, &db);
 	list_for_each (vport, &vports) {
 		struct listed_nics *nics;
 		struct vm_nic nic;
@@ -225,6 +249,8 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 			nics->is_partial = true;
 			continue;
 		}
+		if (!name || streq(name, nic.vm) || streq(name, nic.vm_id))
+			take_derived(db, arena, vport);
 		*list_push(arena, &known) = nic;
 		if (!nics->nr)
 			nics->first = nic;
@@ -252,12 +278,80 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 	return 0;
 }
 
-static int list_vms(const struct dfw_context *context, struct arena *arena,
-		    const struct empty *arguments, struct vm_info_list *result)
+/* A VM that has had several ids is listed under its latest. */
+static struct vm_info describe_gone_vm(struct arena *arena, const struct facts *facts)
 {
-	(void)arguments;
-	return describe_vms(context, arena, NULL, result);
+	json_t *json = arena_take_json(arena, must_have(json_pack("{s:{}}", "tags")));
+	const struct vm_record record = vm_record_of_facts(arena, facts, NULL);
+	const struct fact *latest = NULL;
+	struct vm_info vm = {.by_operator = record.vm};
+
+	list_for_each (fact, facts)
+		if (fact->value && begins_with(fact->key, FACT_BOUND_ID) &&
+		    (!latest || fact->clock > latest->clock))
+			latest = fact;
+	if (latest) {
+		vm.id = latest->key + strlen(FACT_BOUND_ID);
+		vm.name = latest->value;
+	}
+	settings_write(&record.vm, json);
+	record_decode(vm_settings, json, arena, &vm.in_force);
+	return vm;
 }
+
+static int list_gone_vms(const struct dfw_context *context, struct arena *arena,
+			 struct vm_info_list *result)
+{
+	_cleanup_db_ struct db *db = NULL;
+	_cleanup_query_ struct db_query query = {};
+	struct facts facts;
+	int r = instance_check_state(context->instance);
+
+	if (r == 0)
+		r = store_open_vports(context->instance, &db);
+	if (r < 0 || !db || context->view)
+		return r;
+	query = saved_facts_all(db);
+	while (saved_facts_next(&query, arena, &facts)) {
+		_cleanup_arena_ struct arena scratch = {};
+
+		if (facts_below(&scratch, &facts, FACT_BOUND_ID).nr &&
+		    !vm_facts_vports(db, &scratch, &facts).nr)
+			*list_push(arena, result) = describe_gone_vm(arena, &facts);
+	}
+	list_sort(result, by_name_and_id);
+	return query.error;
+}
+
+/* dfwd saves other hosts' vports a moment after dfwsyncd has got them. */
+static void wait_until_saved(const struct dfw_context *context, const struct vm_info_list *vms)
+{
+	const uint64_t end_ns = monotonic_ns() + 2 * SECOND_NS;
+	_cleanup_db_ struct db *db = NULL;
+
+	store_open_vports(context->instance, &db);
+	list_for_each (vm, vms)
+		list_for_each (vport, &vm->vports)
+			while (store_count_named(db, *vport) == 0 && monotonic_ns() < end_ns)
+				sleep_ms(10);
+}
+
+static int list_vms(const struct dfw_context *context, struct arena *arena,
+		    const struct vm_list_arguments *arguments, struct vm_info_list *result)
+{
+	const bool waits = arguments->current && in_cluster(context->instance);
+	int r;
+
+	if (arguments->gone)
+		return list_gone_vms(context, arena, result);
+	if (waits && !vport_lag_catch_up(context, arena))
+		reply_lacks(context, NULL, "this host lacks the latest vports of other hosts");
+	r = describe_vms(context, arena, NULL, result);
+	if (waits)
+		wait_until_saved(context, result);
+	return r;
+}
+
 OPERATION_RUNS(vm_list, list_vms);
 
 const struct operation operation_vm_list = {

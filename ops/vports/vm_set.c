@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Changes the records of VMs on their hosts, all or none, and forgets those of earlier VMs. */
-#include <sodium.h>
-
+/* Changes the records of VMs and machines outside, and forgets those of earlier VMs. The VMs' hosts
+ * check their parts of a command. This host's dfwd then writes all of it into the inventory. */
 #include "libdfw/store/vports.h"
 #include "ops/cluster/cluster_records.h"
 #include "ops/rpc/cluster_operation.h"
@@ -10,17 +9,20 @@
 #include "libdfw/control/request.h"
 #include "ops/vports/vport_view.h"
 #include "common/base/hash_table.h"
+#include "ops/vports/inventory_sync.h"
 
 RECORD_DEFINE(vm_update, VM_UPDATE_FIELDS);
 RECORD_DEFINE(vm_change, VM_CHANGE_FIELDS);
 RECORD_DEFINE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
 RECORD_DEFINE(vm_set_result, VM_SET_RESULT_FIELDS);
 RECORD_DEFINE(vm_batch, VM_BATCH_FIELDS);
-RECORD_DEFINE(earlier_record, EARLIER_RECORD_FIELDS);
+RECORD_DEFINE(changed_vport, CHANGED_VPORT_FIELDS);
+RECORD_DEFINE(remote_changes, REMOTE_CHANGES_FIELDS);
 RECORD_DEFINE(vm_batch_answer, VM_BATCH_ANSWER_FIELDS);
-RECORD_DEFINE(vm_undo_arguments, VM_UNDO_ARGUMENTS_FIELDS);
 RECORD_DEFINE(vm_forget_arguments, VM_FORGET_ARGUMENTS_FIELDS);
 RECORD_DEFINE(forgotten_vm, FORGOTTEN_VM_FIELDS);
+
+#define CATCH_UP_MS 3000 /* how long this host may take to hear of a VM's latest change */
 
 /* A vport that the request means. */
 struct chosen_nic {
@@ -29,10 +31,12 @@ struct chosen_nic {
 	bool is_assigned;
 };
 
-/* The changes that go to one host. */
+/* The changes of one host's VMs. */
 struct host_batch {
 	const char *host; /* NULL: the one that the context addresses */
-	bool is_old;	  /* it runs release 0.7, and each change names one vport */
+	bool needs_host;  /* that host must make them itself */
+	bool is_away;
+	struct string_list vports;
 	struct vm_change_list changes;
 	struct vm_batch_answer answer;
 };
@@ -45,7 +49,7 @@ struct vm_job {
 	bool has_other_hosts;
 	DICT_OF(struct chosen_nic) chosen; /* by the name of the vport */
 	LIST_OF(struct host_batch) batches;
-	const char *id;
+	struct vm_batch_answer answer; /* of the dfwd that the context addresses */
 };
 
 static void vm_job_free(struct vm_job *job)
@@ -148,6 +152,18 @@ static struct host_batch *batch_for(struct vm_job *job, const char *host)
 	return added;
 }
 
+/* A commit-confirm, learned addresses and an ETag are state of the vport's host. So are the vports
+ * that are no VM's, and all of release 0.8, which has no inventory. */
+static bool needs_host(const struct vm_job *job, const struct chosen_nic *chosen)
+{
+	const struct vm_nic *nic = &chosen->nic;
+
+	if (!nic->vm_id || nic->is_host || nic->by_pattern || nic->on_old_host)
+		return true;
+	return chosen->change.confirms || chosen->change.update.learning ||
+	       job->arguments->confirm.set || job->arguments->if_match;
+}
+
 /* Gives the NIC's change to its host, under the name of its VM unless that is NULL. */
 static int assign_nic(struct vm_job *job, struct chosen_nic *chosen, const char *vm)
 {
@@ -160,13 +176,14 @@ static int assign_nic(struct vm_job *job, struct chosen_nic *chosen, const char 
 		return r;
 	chosen->is_assigned = true;
 	batch = batch_for(job, host);
-	batch->is_old |= chosen->nic.on_old_host && (host || job->context->host);
-	change.name = vm && !batch->is_old ? vm : chosen->nic.vport;
+	batch->needs_host |= needs_host(job, chosen);
+	*list_push(job->arena, &batch->vports) = chosen->nic.vport;
+	change.name = string_or(vm, chosen->nic.vport);
 	change.nic = !vm;
-	list_for_each (other, &batch->changes)
-		if (streq(other->name, change.name))
-			return 0;
-	*list_push(job->arena, &batch->changes) = change;
+	/* The NICs of a VM are assigned in a row. */
+	if (!batch->changes.nr ||
+	    !streq(batch->changes.items[batch->changes.nr - 1].name, change.name))
+		*list_push(job->arena, &batch->changes) = change;
 	return 0;
 }
 
@@ -216,7 +233,9 @@ static int plan_batches(struct vm_job *job)
 		return fail_invalid("give either \"vms\", or one change with its \"name\"");
 	if (arguments->if_match && strchr(string_or(arguments->change.name, "="), '='))
 		return fail_invalid("an ETag is that of one VM, which \"name\" must give");
-	if (!arguments->vms.nr)
+	if (arguments->machines.nr && !job->has_other_hosts && in_cluster(job->context->instance))
+		return fail_invalid("machines outside are the same on all hosts");
+	if (!arguments->vms.nr && (arguments->change.name || !arguments->machines.nr))
 		r = choose_nics(job, &arguments->change);
 	for (size_t i = 0; i < arguments->vms.nr && r == 0; i++)
 		r = choose_nics(job, &arguments->vms.items[i]);
@@ -239,149 +258,219 @@ static struct dfw_context context_of_batch(const struct vm_job *job, const struc
 	return there;
 }
 
-/* Release 0.7 knows "learning" only by its other two spellings. */
-static json_t *request_for_old_host(const struct vm_job *job, const struct vm_change *change,
-				    bool is_dry_run)
+static struct vm_batch request_of(const struct vm_job *job, const struct vm_change_list *changes)
 {
-	struct vm_set_arguments arguments = *job->arguments;
-	json_t *request;
+	const struct vm_set_arguments *given = job->arguments;
+	struct vm_batch batch = {.request = {.dry_run = given->dry_run,
+					     .if_match = given->if_match,
+					     .tenant_etag = given->tenant_etag,
+					     .confirm = given->confirm,
+					     .force = given->force}};
 
-	arguments.vms = (struct vm_change_list){};
-	arguments.dry_run = is_dry_run;
-	arguments.change = *change;
-	arguments.change.update.learning = NULL;
-	request = value_encode_request(&type_vm_set_arguments, &arguments);
-	if (streq(change->update.learning, LEARNING_ON))
-		json_object_set_new(request, "learn", json_true());
-	if (streq(change->update.learning, LEARNING_OFF))
-		json_object_set_new(request, "pin", json_true());
-	json_object_set_new(request, "nic", json_true());
+	if (changes->nr == 1 && job->batches.nr == 1)
+		batch.request.change = changes->items[0];
+	else
+		batch.request.vms = *changes;
+	return batch;
+}
+
+static int ask_owner(const struct vm_job *job, struct host_batch *batch, bool is_dry_run)
+{
+	const struct dfw_context there = context_of_batch(job, batch);
+	struct vm_batch request = request_of(job, &batch->changes);
+	struct saved_failure failure;
+	int r;
+
+	request.request.dry_run = is_dry_run;
+	r = operation_invoke(vm_set_here, &there, job->arena, &request, &batch->answer);
+	if (r != -EIO)
+		return r;
+	failure = failure_save(job->arena, r);
+	if (failure.error.code != ERROR_OTHER || begins_with(failure.text, "host "))
+		return failure_restore(&failure);
+	return fail(r, "host %s: %s", batch->host, failure.text);
+}
+
+/* A host that is away gets the change when it returns. */
+static int check_at_owner(const struct vm_job *job, struct host_batch *batch)
+{
+	const int r = ask_owner(job, batch, true);
+
+	batch->needs_host |= batch->answer.needs_host;
+	if (r != -EHOSTUNREACH || batch->needs_host)
+		return r;
+	failure_forget();
+	batch->is_away = true;
+	return 0;
+}
+
+/* Returns all of the command that needs no other host. */
+static struct vm_batch request_for_inventory(const struct vm_job *job)
+{
+	struct vm_change_list own = {};
+	struct remote_changes_list elsewhere = {};
+	struct vm_batch request;
+
+	list_for_each (batch, &job->batches) {
+		if (!batch->host)
+			own = batch->changes;
+		else if (!batch->needs_host)
+			*list_push(job->arena, &elsewhere) = (struct remote_changes){
+				batch->host, batch->changes, batch->answer.earlier};
+	}
+	request = request_of(job, &own);
+	request.elsewhere = elsewhere;
+	request.request.machines = job->arguments->machines;
 	return request;
 }
 
-static int send_to_old_host(const struct vm_job *job, struct host_batch *batch, bool is_dry_run)
+static int write_inventory(struct vm_job *job)
 {
-	const struct dfw_context there = context_of_batch(job, batch);
+	const struct dfw_context here = context_of_batch(job, &(struct host_batch){});
+	const uint64_t end_ns = monotonic_ns() + CATCH_UP_MS * 1000000ULL;
+	const struct vm_batch request = request_for_inventory(job);
+	const struct vm_set_arguments *own = &request.request;
+	struct empty unused;
+	int r = 0;
 
-	if (job->arguments->if_match)
-		return fail_invalid("the VM's host runs release 0.7, and cannot check a VM's ETag");
-	batch->answer = (struct vm_batch_answer){};
-	list_for_each (change, &batch->changes) {
-		_cleanup_json_ json_t *result = NULL;
-		int r = 0;
-
-		if (!change->confirms)
-			r = dfw_run(&there, OPERATION(vport_set),
-				    request_for_old_host(job, change, is_dry_run), &result);
-		else if (!is_dry_run)
-			r = dfw_run(&there, OPERATION(vport_confirm),
-				    json_pack("{s:s}", "name", change->name), &result);
-		if (r < 0)
-			return r;
-		*list_push(job->arena, &batch->answer.vports) = change->name;
-		if (json_is_true(json_object_get(result, "changed")))
-			list_push(job->arena, &batch->answer.earlier)->vport = change->name;
+	if (!own->change.name && !own->vms.nr && !own->machines.nr && !request.elsewhere.nr)
+		return 0;
+	if (!own->dry_run && (own->machines.nr || request.elsewhere.nr))
+		r = operation_invoke(inventory_may_decide, &here, job->arena, NULL, &unused);
+	for (long pause_ms = 10; r == 0; pause_ms = MIN(2 * pause_ms, 200)) {
+		r = operation_invoke(vm_set_here, &here, job->arena, &request, &job->answer);
+		if (r < 0 || !job->answer.is_behind)
+			break;
+		if (monotonic_ns() >= end_ns)
+			return with_code(CODED(BUSY),
+					 fail(-EBUSY,
+					      "this host has not heard of the VMs' latest "
+					      "changes yet; nothing was changed: try again"));
+		sleep_ms(pause_ms);
 	}
-	return 0;
+	return r;
 }
 
-static int send_batch(const struct vm_job *job, struct host_batch *batch, bool is_dry_run)
-{
-	const struct dfw_context there = context_of_batch(job, batch);
-	struct vm_batch request = {.request = *job->arguments, .batch = job->id};
-
-	if (batch->is_old)
-		return send_to_old_host(job, batch, is_dry_run);
-	request.request.dry_run = is_dry_run;
-	request.request.change = (struct vm_change){};
-	request.request.vms = (struct vm_change_list){};
-	if (batch->changes.nr == 1 && job->batches.nr == 1)
-		request.request.change = batch->changes.items[0];
-	else
-		request.request.vms = batch->changes;
-	return operation_invoke(vm_set_here, &there, job->arena, &request, &batch->answer);
-}
-
-/* Takes back the first `nr` batches after the failure `r`, and returns an error that says how that
- * went. */
-static int undo_batches(const struct vm_job *job, size_t nr, int r)
-{
-	const struct saved_failure failure = failure_save(job->arena, r);
-	struct string_list kept = {};
-
-	for (size_t i = 0; i < nr; i++) {
-		const struct host_batch *batch = &job->batches.items[i];
-		const struct dfw_context there = context_of_batch(job, batch);
-		const struct vm_undo_arguments undo = {batch->answer.earlier};
-		struct empty unused;
-
-		if (!undo.earlier.nr)
-			continue;
-		if (batch->is_old ||
-		    operation_invoke(vm_undo, &there, job->arena, &undo, &unused) < 0)
-			*list_push(job->arena, &kept) = string_or(batch->host, "this host");
-	}
-	if (!kept.nr)
-		return failure_restore(&failure);
-	return fail(-EIO, "%s; the changes on %s could not be taken back", failure.text,
-		    strings_joined(job->arena, &kept, ", "));
-}
-
-/* A host of release 0.7 can take nothing back, so it comes last. */
-static int old_hosts_last(const void *left, const void *right)
-{
-	const struct host_batch *a = left, *b = right;
-
-	return COMPARE(a->is_old, b->is_old);
-}
-
-/* If several hosts take part, all check their changes before any makes them. */
+/* Nothing is changed before all hosts have checked their parts. */
 static int send_batches(struct vm_job *job)
 {
 	const bool is_dry_run = job->arguments->dry_run;
-	const bool is_atomic = job->batches.nr == 1 && !job->batches.items[0].is_old;
+	const bool is_one_part = job->batches.nr == 1 && !job->arguments->machines.nr;
+	bool has_changed;
 	int r = 0;
 
-	list_sort(&job->batches, old_hosts_last);
-	for (size_t i = 0; i < job->batches.nr && r == 0 && (is_dry_run || !is_atomic); i++)
-		r = send_batch(job, &job->batches.items[i], true);
+	list_for_each (batch, &job->batches)
+		if (r == 0 && batch->host && (is_dry_run || !is_one_part || !batch->needs_host))
+			r = check_at_owner(job, batch);
+	if (r == 0)
+		r = write_inventory(job);
 	if (r < 0 || is_dry_run)
 		return r;
-	for (size_t i = 0; i < job->batches.nr; i++) {
-		r = send_batch(job, &job->batches.items[i], false);
+	has_changed = job->answer.changed;
+	list_for_each (batch, &job->batches) {
+		if (!batch->host || !batch->needs_host)
+			continue;
+		r = ask_owner(job, batch, false);
+		if (r < 0 && has_changed)
+			return fail(-EIO,
+				    "%s; the VMs of other hosts are changed: repeat the command",
+				    failure_text(r));
 		if (r < 0)
-			return undo_batches(job, i, r);
+			return r;
+		has_changed |= batch->answer.changed;
 	}
 	return 0;
+}
+
+static void wait_for_answer(const struct vm_job *job, const struct vm_batch_answer *answer,
+			    struct string_map *lagging)
+{
+	struct inventory_change change = {.fact = answer->fact,
+					  .nr_records = answer->earlier.nr + answer->machines.nr,
+					  .has_machines = answer->machines.nr > 0};
+	struct string_map hosts;
+
+	list_for_each (batch, &job->batches)
+		if (batch->host)
+			*list_push(job->arena, &change.owners) = batch->host;
+	hosts = inventory_wait(job->context, job->arena, &change);
+	list_for_each (host, &hosts)
+		if (!string_map_get(lagging, host->key))
+			*list_push(job->arena, lagging) = *host;
 }
 
 /* ---- The result ------------------------------------------------------------------------------ */
 
-static int read_batch_back(const struct vm_job *job, const struct host_batch *batch,
-			   struct vm_set_result *result)
+struct changed_vports {
+	DICT_OF(const struct changed_vport);
+};
+
+static int read_back(const struct vm_job *job, const struct host_batch *batch, const char *name,
+		     struct vport_reading *reading)
 {
 	const struct dfw_context there = context_of_batch(job, batch);
-	_cleanup_dict_ struct string_set changed = {};
+	const int r = operation_invoke(vport_read_back, &there, job->arena,
+				       &(struct vport_name_arguments){name}, reading);
 
-	list_for_each (earlier, &batch->answer.earlier)
-		string_set_add(&changed, earlier->vport);
-	list_for_each (name, &batch->answer.vports) {
-		struct vport_edit_result *vport = list_push(job->arena, &result->vports);
-		int r = 0;
+	/* The change is made, so the caller must not take this failure for a refusal. */
+	if (r < 0)
+		return fail(status_of(r) == DFW_UNREACHABLE ? r : -EHOSTUNREACH,
+			    "vport %s is written, but cannot be read back: %s", name,
+			    failure_text(r));
+	return 0;
+}
 
-		if (!job->arguments->dry_run)
-			r = operation_invoke(vport_read_back, &there, job->arena,
-					     &(struct vport_name_arguments){*name}, &vport->now);
-		/* The change is made, so the caller must not take this failure for a refusal. */
-		if (r < 0)
-			return fail(status_of(r) == DFW_UNREACHABLE ? r : -EHOSTUNREACH,
-				    "vport %s is written, but cannot be read back: %s", *name,
-				    failure_text(r));
-		vport->now.vport.name = *name;
-		vport->changed = dict_has(&changed, *name);
-		result->changed |= vport->changed;
+static int add_batch_results(const struct vm_job *job, const struct host_batch *batch,
+			     const struct changed_vports *changed, struct vm_set_result *result)
+{
+	const struct vm_set_arguments *arguments = job->arguments;
+	const struct string_list *names = &batch->vports;
+
+	/* The host has decided what a name means that is unknown here. */
+	if (batch->host && batch->needs_host)
+		names = &batch->answer.vports;
+	else if (job->batches.nr == 1)
+		names = &job->answer.vports;
+	list_for_each (name, names) {
+		const struct changed_vport *change = dict_get(changed, *name);
+		struct vport_edit_result vport = {.changed = change != NULL};
+
+		if (!arguments->dry_run && !arguments->brief && !batch->is_away) {
+			const int r = read_back(job, batch, *name, &vport.now);
+
+			if (r < 0)
+				return r;
+		}
+		vport.now.vport.name = *name;
+		if (change)
+			vport.tags = change->tags;
+		if (change || !arguments->brief)
+			*list_push(job->arena, &result->vports) = vport;
 	}
 	return 0;
+}
+
+static int make_result(const struct vm_job *job, struct vm_set_result *result)
+{
+	_cleanup_dict_ struct changed_vports changed = {};
+	int r = 0;
+
+	result->changed = job->answer.changed;
+	result->machines = job->answer.machines;
+	wait_for_answer(job, &job->answer, &result->lagging);
+	list_for_each (vport, &job->answer.earlier)
+		dict_put(&changed, vport->vport, vport);
+	list_for_each (batch, &job->batches) {
+		if (!batch->host || !batch->needs_host)
+			continue;
+		result->changed |= batch->answer.changed;
+		wait_for_answer(job, &batch->answer, &result->lagging);
+		list_for_each (vport, &batch->answer.earlier)
+			dict_put(&changed, vport->vport, vport);
+	}
+	for (size_t i = 0; i < job->batches.nr && r == 0; i++)
+		r = add_batch_results(job, &job->batches.items[i], &changed, result);
+	return r;
 }
 
 static int by_vport(const void *left, const void *right)
@@ -389,14 +478,6 @@ static int by_vport(const void *left, const void *right)
 	const struct vport_edit_result *a = left, *b = right;
 
 	return strcmp(a->now.vport.name, b->now.vport.name);
-}
-
-static const char *random_id(struct arena *arena)
-{
-	uint64_t number;
-
-	randombytes_buf(&number, sizeof(number));
-	return arena_printf(arena, "%016llx", (unsigned long long)number);
 }
 
 static int set_vms(const struct dfw_context *context, struct arena *arena,
@@ -412,11 +493,9 @@ static int set_vms(const struct dfw_context *context, struct arena *arena,
 	db_close(&job.db);
 	if (r < 0)
 		return r;
-	if (job.batches.nr > 1)
-		job.id = random_id(arena);
 	r = send_batches(&job);
-	for (size_t i = 0; i < job.batches.nr && r == 0; i++)
-		r = read_batch_back(&job, &job.batches.items[i], result);
+	if (r == 0)
+		r = make_result(&job, result);
 	list_sort(&result->vports, by_vport);
 	return r;
 }
@@ -434,15 +513,6 @@ const struct operation operation_vm_set_here = {
 	.name = "vm-set-here",
 	.signature = signature_of_vm_set_here,
 	.audited_as = "vport-set",
-	.writes = true,
-	.allowed_hosts = OPERATOR_HOST,
-	.runner = IN_DFWD,
-	.timeout_ms = 30000,
-};
-
-const struct operation operation_vm_undo = {
-	.name = "vm-undo",
-	.signature = signature_of_vm_undo,
 	.writes = true,
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
@@ -495,7 +565,7 @@ static int read_changed_vport(const struct dfw_context *host, struct arena *aren
 }
 
 /* If the request was for a VM, changes the NICs that the answering host has not: those on other
- * hosts, and on release 0.7 all but the named one. */
+ * hosts. */
 static int change_other_nics(const struct dfw_context *context, struct arena *arena,
 			     const json_t *request, struct vport_edit_result *result)
 {
@@ -555,6 +625,9 @@ static int merge_changed_vport(const struct dfw_context *context, struct arena *
 	result->now.vport.name = target.name;
 	result->changed = answer->changed;
 	result->restored = answer->restored;
+	result->tags = answer->tags;
+	result->lagging =
+		inventory_wait(context, arena, &(struct inventory_change){.fact = answer->fact});
 	r = change_other_nics(context, arena, arguments, result);
 	if (r < 0 || target.dry_run)
 		return r;
@@ -606,6 +679,26 @@ const struct operation operation_vport_confirm = {
 
 /* ---- vm-forget ------------------------------------------------------------------------------- */
 
-OPERATION_JOINS(vm_forget);
-CLUSTER_OPERATION(DFWD, vm_forget, WRITES, "vm-forget",
-		  "forget the settings of a deleted VM, or of an earlier VM with this one's id");
+static int await_forgetting(const struct dfw_context *context, struct arena *arena,
+			    const struct vm_forget_arguments *arguments,
+			    const struct vm_forget_answers *answers,
+			    struct forgotten_vm_list *result)
+{
+	(void)arguments;
+	join_by_host(arena, answers, result);
+	list_for_each (vm, result)
+		vm->lagging = inventory_wait(
+			context, arena, &(struct inventory_change){.fact = TAKE_PTR(vm->fact)});
+	return 0;
+}
+OPERATION_MERGES(vm_forget, await_forgetting);
+
+const struct operation operation_vm_forget = {
+	.name = "vm-forget",
+	.help = "forget the settings of a deleted VM, or of an earlier VM with this one's id",
+	.signature = signature_of_vm_forget,
+	.writes = true,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.merge = merge_of_vm_forget,
+};

@@ -4,7 +4,7 @@
 
 /* The operations that read and change the records of VMs. */
 
-#include "ops/vports/vport_records.h"
+#include "ops/vports/machines.h"
 
 /* ---- vm-list, vm-show ------------------------------------------------------------------------ */
 
@@ -39,7 +39,13 @@ RECORD_DECLARE(vm_settings, VM_SETTINGS_FIELDS);
 	F(vm_setting_list, settings, TENANT, "each setting with its source, also those of one NIC")
 RECORD_DECLARE(vm_info, VM_INFO_FIELDS);
 
-OPERATION_DECLARE(vm_list, empty, vm_info_list);
+#define VM_LIST_ARGUMENTS_FIELDS(F)                                                               \
+	F(boolean, current, OPERATOR, "first wait for what other hosts have only just published", \
+	  .omit_empty = true)                                                                     \
+	F(boolean, gone, VIEWER, "in their place, the records of VMs that have no vport",         \
+	  .omit_empty = true)
+RECORD_DECLARE(vm_list_arguments, VM_LIST_ARGUMENTS_FIELDS);
+OPERATION_DECLARE(vm_list, vm_list_arguments, vm_info_list);
 
 #define VM_SHOW_ARGUMENTS_FIELDS(F) \
 	F(string, name, TENANT, "a VM's name or id, or one of its vports", .required = true)
@@ -63,58 +69,74 @@ RECORD_DECLARE(vm_update, VM_UPDATE_FIELDS);
 	F(vm_update, update, TENANT, "", .embedded = true)                              \
 	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one",       \
 	  .omit_empty = true)                                                           \
+	F(value_changes, values, OPERATOR, "", .embedded = true)                        \
 	F(boolean, confirms, OPERATOR, "end its commit-confirm, as vport-confirm does", \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_change, VM_CHANGE_FIELDS);
 
-#define VM_SET_ARGUMENTS_FIELDS(F)                                                             \
-	F(vm_change, change, TENANT, "", .embedded = true)                                     \
-	F(vm_change_list, vms, TENANT, "several changes, in place of the members above",       \
-	  .omit_empty = true)                                                                  \
-	F(boolean, dry_run, TENANT, "only check the changes", .omit_empty = true)              \
-	F(optional_string, if_match, TENANT,                                                   \
-	  "change nothing unless this is the ETag of /vms/NAME", .omit_empty = true)           \
-	F(boolean, tenant_etag, OPERATOR, "that ETag covers only the fields that tenants see", \
-	  .omit_empty = true)                                                                  \
-	F(optional_i64, confirm, OPERATOR,                                                     \
-	  "seconds until they return to monitor mode unless they are confirmed; 0: never",     \
-	  .omit_empty = true)                                                                  \
+#define VM_SET_ARGUMENTS_FIELDS(F)                                                                 \
+	F(vm_change, change, TENANT, "", .embedded = true)                                         \
+	F(vm_change_list, vms, TENANT, "several changes, in place of the members above",           \
+	  .omit_empty = true)                                                                      \
+	F(machine_edit_list, machines, OPERATOR, "edits of machines outside, as in machine-apply", \
+	  .omit_empty = true)                                                                      \
+	F(boolean, brief, OPERATOR, "return only the vports that change, as a dry run does",       \
+	  .omit_empty = true)                                                                      \
+	F(boolean, dry_run, TENANT, "only check the changes", .omit_empty = true)                  \
+	F(optional_string, if_match, TENANT,                                                       \
+	  "change nothing unless this is the ETag of /vms/NAME", .omit_empty = true)               \
+	F(boolean, tenant_etag, OPERATOR, "that ETag covers only the fields that tenants see",     \
+	  .omit_empty = true)                                                                      \
+	F(optional_i64, confirm, OPERATOR,                                                         \
+	  "seconds until they return to monitor mode unless they are confirmed; 0: never",         \
+	  .omit_empty = true)                                                                      \
 	F(force, force, TENANT, FORCE_HELP, .omit_empty = true)
 RECORD_DECLARE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
 
-#define VM_SET_RESULT_FIELDS(F)                                          \
-	F(boolean, changed, TENANT, "false: all were like this already") \
-	F(vport_edit_result_list, vports, TENANT,                        \
+#define VM_SET_RESULT_FIELDS(F)                                                        \
+	F(boolean, changed, TENANT, "false: all were like this already")               \
+	F(machine_change_list, machines, OPERATOR, "the machines outside that change", \
+	  .omit_empty = true)                                                          \
+	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)               \
+	F(vport_edit_result_list, vports, TENANT,                                      \
 	  "each NIC, as from vport-set; after a dry run only its name and changed")
 RECORD_DECLARE(vm_set_result, VM_SET_RESULT_FIELDS);
 OPERATION_DECLARE(vm_set, vm_set_arguments, vm_set_result);
 
-/* One host's part of vm-set. Its names are no tags. */
+#define CHANGED_VPORT_FIELDS(F)                                           \
+	F(string, vport, OPERATOR, "name of the vport", .required = true) \
+	F(u32, version, OPERATOR, "that of its record before the change") \
+	F(tag_difference, tags, OPERATOR, "", .embedded = true)
+RECORD_DECLARE(changed_vport, CHANGED_VPORT_FIELDS);
+
+#define REMOTE_CHANGES_FIELDS(F)                                                 \
+	F(string, host, OPERATOR, "the host that has the VMs", .required = true) \
+	F(vm_change_list, vms, OPERATOR, "the changes")                          \
+	F(changed_vport_list, expected, OPERATOR, "the vports that change, by that host's dry run")
+RECORD_DECLARE(remote_changes, REMOTE_CHANGES_FIELDS);
+
+/* What one dfwd does of a vm-set. Its names are no tags. */
 #define VM_BATCH_FIELDS(F)                                                         \
 	F(vm_set_arguments, request, OPERATOR, "", .embedded = true)               \
-	F(optional_string, batch, OPERATOR, "the same on each host of one vm-set", \
-	  .omit_empty = true)
+	F(remote_changes_list, elsewhere, OPERATOR, "changes of other hosts' VMs", \
+	  .omit_empty = true)                                                      \
+	F(optional_string, batch, OPERATOR, "release 0.8 sends it", .omit_empty = true)
 RECORD_DECLARE(vm_batch, VM_BATCH_FIELDS);
 
-#define EARLIER_RECORD_FIELDS(F)                                                \
-	F(string, vport, OPERATOR, "name of the vport", .required = true)       \
-	F(vm_record, record, OPERATOR, "its complete record before the change") \
-	F(boolean, was_unconfirmed, OPERATOR, "its commit-confirm was running", .omit_empty = true)
-RECORD_DECLARE(earlier_record, EARLIER_RECORD_FIELDS);
-
-#define VM_BATCH_ANSWER_FIELDS(F)                                          \
-	F(boolean, changed, OPERATOR, "false: all were like this already") \
-	F(string_list, vports, OPERATOR, "all that were meant")            \
-	F(earlier_record_list, earlier, OPERATOR, "those that have changed")
+#define VM_BATCH_ANSWER_FIELDS(F)                                                                 \
+	F(boolean, changed, OPERATOR, "false: all were like this already")                        \
+	F(string_list, vports, OPERATOR, "all that were meant")                                   \
+	F(changed_vport_list, earlier, OPERATOR, "those that have changed")                       \
+	F(machine_change_list, machines, OPERATOR, "the machines that have changed",              \
+	  .omit_empty = true)                                                                     \
+	F(optional_string, fact, OPERATOR, "one that the change has added to the inventory",      \
+	  .omit_empty = true)                                                                     \
+	F(boolean, needs_host, OPERATOR, "it ends a commit-confirm, which only this host can do", \
+	  .omit_empty = true)                                                                     \
+	F(boolean, is_behind, OPERATOR, "nothing was done: this host lacks an expected version",  \
+	  .omit_empty = true)
 RECORD_DECLARE(vm_batch_answer, VM_BATCH_ANSWER_FIELDS);
 OPERATION_DECLARE(vm_set_here, vm_batch, vm_batch_answer);
-
-/* Takes back this host's part of a vm-set that has failed on another. */
-#define VM_UNDO_ARGUMENTS_FIELDS(F)                                                 \
-	F(earlier_record_list, earlier, OPERATOR, "from the answer of vm-set-here", \
-	  .required = true)
-RECORD_DECLARE(vm_undo_arguments, VM_UNDO_ARGUMENTS_FIELDS);
-OPERATION_DECLARE(vm_undo, vm_undo_arguments, empty);
 
 /* ---- vm-forget ------------------------------------------------------------------------------- */
 
@@ -123,9 +145,11 @@ OPERATION_DECLARE(vm_undo, vm_undo_arguments, empty);
 	  .required = true)
 RECORD_DECLARE(vm_forget_arguments, VM_FORGET_ARGUMENTS_FIELDS);
 
-#define FORGOTTEN_VM_FIELDS(F)                                                        \
-	F(string, host, VIEWER, "in a cluster", .column = "HOST", .omit_empty = true) \
-	F(string, id, VIEWER, "the id whose earlier records the host has deleted", .column = "ID")
+#define FORGOTTEN_VM_FIELDS(F)                                                            \
+	F(string, host, VIEWER, "in a cluster", .column = "HOST", .omit_empty = true)     \
+	F(string, id, VIEWER, "the id whose earlier records are deleted", .column = "ID") \
+	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)                  \
+	F(optional_string, fact, OPERATOR, "only in dfwd's answer", .omit_empty = true)
 RECORD_DECLARE(forgotten_vm, FORGOTTEN_VM_FIELDS);
 OPERATION_DECLARE(vm_forget, vm_forget_arguments, forgotten_vm_list);
 

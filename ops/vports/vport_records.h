@@ -275,6 +275,13 @@ RECORD_DECLARE(vport_target, VPORT_TARGET_FIELDS);
 /* Maps the key of a tag to its new value, or to NULL if it is to be removed. */
 TYPE_DECLARE(tag_changes, struct string_map);
 
+/* A tag can have several values, separated by semicolons. */
+#define VALUE_CHANGES_FIELDS(F)                                                                   \
+	F(string_map, add_values, OPERATOR, "by key: values to add to a tag", .omit_empty = true) \
+	F(string_map, remove_values, OPERATOR, "by key: values to take from a tag",               \
+	  .omit_empty = true)
+RECORD_DECLARE(value_changes, VALUE_CHANGES_FIELDS);
+
 /* What a follower says of the guest whose settings it writes. */
 #define PLATFORM_WRITE_FIELDS(F)                                                                   \
 	F(string_list, macs, OPERATOR,                                                             \
@@ -308,17 +315,28 @@ RECORD_DECLARE(platform_write, PLATFORM_WRITE_FIELDS);
 	  "seconds until it returns to monitor mode without vport-confirm; 0: never")
 RECORD_DECLARE(vport_edit_arguments, VPORT_EDIT_ARGUMENTS_FIELDS);
 
+/* A tag whose value changes is in both maps. */
+#define TAG_DIFFERENCE_FIELDS(F)                                                             \
+	F(string_map, tags_removed, TENANT, "the tags that it has lost", .omit_empty = true) \
+	F(string_map, tags_added, TENANT, "the tags that it has got", .omit_empty = true)
+RECORD_DECLARE(tag_difference, TAG_DIFFERENCE_FIELDS);
+
+#define LAGGING_HELP "by host: why it does not enforce the change yet; \"*\": all others"
+
 /* dfwd's answer to vport-add and vport-set. The caller then reads the vport from the kernel. */
-#define VPORT_EDIT_ANSWER_FIELDS(F)                                                    \
-	F(boolean, changed, OPERATOR, "false: the vport was like this already")        \
-	F(string_list, vports, OPERATOR, "all that were meant, if the name is a VM's", \
-	  .omit_empty = true)                                                          \
-	F(boolean, restored, OPERATOR, "true: it has got earlier settings back",       \
-	  .omit_empty = true)                                                          \
-	F(boolean, attached, OPERATOR, "true: it has its device")                      \
-	F(boolean, awaits_cluster, OPERATOR,                                           \
-	  "true: it is held until no other host is known to own it")                   \
-	F(optional_string, opened, OPERATOR,                                           \
+#define VPORT_EDIT_ANSWER_FIELDS(F)                                                          \
+	F(boolean, changed, OPERATOR, "false: the vport was like this already")              \
+	F(string_list, vports, OPERATOR, "all that were meant, if the name is a VM's",       \
+	  .omit_empty = true)                                                                \
+	F(boolean, restored, OPERATOR, "true: it has got earlier settings back",             \
+	  .omit_empty = true)                                                                \
+	F(tag_difference, tags, OPERATOR, "", .embedded = true)                              \
+	F(optional_string, fact, OPERATOR, "one that the change has added to the inventory", \
+	  .omit_empty = true)                                                                \
+	F(boolean, attached, OPERATOR, "true: it has its device")                            \
+	F(boolean, awaits_cluster, OPERATOR,                                                 \
+	  "true: it is held until no other host is known to own it")                         \
+	F(optional_string, opened, OPERATOR,                                                 \
 	  "its previous device, if nothing filters that any more")
 RECORD_DECLARE(vport_edit_answer, VPORT_EDIT_ANSWER_FIELDS);
 
@@ -332,6 +350,8 @@ OPERATION_DECLARE(vport_read_back, vport_name_arguments, vport_reading);
 
 #define VPORT_EDIT_RESULT_FIELDS(F)                                                         \
 	F(vport_reading, now, TENANT, "", .embedded = true)                                 \
+	F(tag_difference, tags, TENANT, "", .embedded = true)                               \
+	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)                    \
 	F(boolean, changed, TENANT, "false: the vport was like this already")               \
 	F(optional_string, opened, TENANT,                                                  \
 	  "its previous device, if nothing filters that any more", .omit_empty = true)      \

@@ -9,6 +9,7 @@
 #include "ops/rpc/instance.h"
 #include "ops/status/status_records.h"
 #include "ops/vports/vport_view.h"
+#include "libdfw/store/recovery.h"
 
 #define POLL_MS	    10
 #define PAGE_VPORTS 500 /* for a longer listing, all devices are read at once */
@@ -180,6 +181,30 @@ const struct operation operation_registry_list = {
 
 /* Lists the cluster's vports from the registry, of which each host has a full copy. A host that
  * is known to be dead is not asked, so it does not delay the hooks that start VMs. */
+static bool is_listed(const struct vport_info_list *list, const char *host)
+{
+	list_for_each (vport, list)
+		if (streq(vport->status.host, host))
+			return true;
+	return false;
+}
+
+/* A host that was restored from a backup publishes no vport until it has heard from its cluster. */
+static void note_unpublished(const struct dfw_context *context, struct arena *arena,
+			     const char *own, const struct vport_info_list *list)
+{
+	_cleanup_db_ struct db *db = NULL;
+	struct string_list names;
+
+	if (store_open_vports(context->instance, &db) < 0 || !db || !recovery_is_pending(db))
+		return;
+	if (store_vport_names(db, arena, &names) == 0 && names.nr && !is_listed(list, own))
+		reply_lacks(
+			context, own,
+			"it was restored, and waits for its cluster; `dfwctl vport list --local` "
+			"has its vports");
+}
+
 static int list_vports(const struct dfw_context *context, struct arena *arena,
 		       const struct vport_list_arguments *arguments, struct vport_info_list *result)
 {
@@ -213,6 +238,8 @@ static int list_vports(const struct dfw_context *context, struct arena *arena,
 		vport_update_state(&vport->status, STATUS_FROM_REGISTRY);
 	add_conflicts(context->instance, arena, result->items, result->nr, STATUS_FROM_REGISTRY);
 	mark_unwatched(context, arena, own, result);
+	if (!context->host || streq(context->host, own))
+		note_unpublished(context, arena, own, result);
 	return 0;
 }
 OPERATION_RUNS(vport_list, list_vports);

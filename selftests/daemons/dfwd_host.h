@@ -157,10 +157,11 @@ static inline const char *host_sql(const char *path, const char *format, ...)
 	return value;
 }
 
-/* Lets the current host forget the records of deleted VMs, as if 30 days had passed. */
+/* Lets the current host, which is in no cluster, forget the records of all VMs. */
 static inline bool host_forgets_vms(void)
 {
-	return host_sql(STATE_DB, "UPDATE former_vports SET gone = gone - 31 * 86400");
+	return host_sql(STATE_DB, "DELETE FROM inventory") &&
+	       host_sql(STATE_DB, "DELETE FROM inventory_keys");
 }
 
 /* Cuts the database of a stopped daemon short, after emptying its write-ahead log. */

@@ -1331,9 +1331,9 @@ static const struct {
 } not_drawn[] = {
 	{"members-add members-del change-publish policy-publish policy-write stage-prepare "
 	 "stage-finish apply-here migrate-begin cluster-log-append host-flow-kill leave-now "
-	 "vm-set-here vm-undo",
+	 "vm-set-here",
 	 "a drawn operation makes it as one of its own steps"},
-	{"machine-add machine-set machine-del machine-apply machine-write machine-publish",
+	{"machine-add machine-set machine-del machine-apply machine-write",
 	 "it changes only the machines that it names; see world_machines.c"},
 	{"policy-edit", "it writes as policy-apply does"},
 	{"capture token-add token-revoke token-resume token-store token-drop vport-grant "

@@ -178,6 +178,20 @@ static void create_guest(int n, int node, const char *name)
 }
 
 /* Each follower must remove its own vports and tiers. */
+static void forget_gone_vms(void)
+{
+	_cleanup_json_ json_t *gone = NULL;
+	json_t *vm;
+	size_t i;
+
+	on(0);
+	CHECK(does("-j vm list --gone"));
+	gone = json_within(printed);
+	json_array_foreach (gone, i, vm)
+		dfwctl(text("vm forget %s", json_text(vm, "id")));
+	CHECK(shows("-j vm list --gone", "[]"));
+}
+
 static void leave_platform(void)
 {
 	settings = "";
@@ -190,10 +204,7 @@ static void leave_platform(void)
 	for (int n = 1; n <= GUESTS; n++)
 		stop_guest(n);
 	poll(NULL, 0, 2000);
-	for (int node = 0; node < NODES; node++) {
-		on(node);
-		CHECK(host_forgets_vms());
-	}
+	forget_gone_vms();
 }
 
 /* ---- The comparison with the twin ------------------------------------------------------------ */

@@ -121,8 +121,7 @@ static const char *const without_examples[] = {
 	/* Steps of operations that have examples. */
 	"members-add", "members-del", "change-publish", "policy-publish", "policy-write",
 	"stage-prepare", "stage-finish", "apply-here", "vport-remove", "migrate-begin",
-	"cluster-log-append", "host-flow-kill", "machine-write", "machine-publish", "vm-set-here",
-	"vm-undo",
+	"cluster-log-append", "host-flow-kill", "machine-write", "vm-set-here",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-resume", "token-store", "token-drop", "shutdown",
 	"dfwd-exit", "follower-forget", "vm-forget",

@@ -560,15 +560,16 @@ static void test_import_refusals(void)
 				   "inventory:3: there is no VM \"box\""));
 		CHECK(nothing_is_imported() && does("machine del solo"));
 	}
-	TEST("with a host away, nothing is imported")
+	TEST("with a host away, an import names it, and it gets its part when it returns")
 	{
 		isolated = 2;
 		poll(NULL, 0, 30000);
-		CHECK(writes(INVENTORY, "name,shelf,ip\nvm1,1,\nbox,1,10.9.1.1\nvm3,1,10.9.1.3\n"));
-		CHECK(or_show(dfwctl("vm import " INVENTORY " --outside") != 0, "import"));
+		CHECK(import_fails("name,rack\nvm1,1\nvm3,1\n", "", 4, "host h2"));
 		isolated = -1;
 		poll(NULL, 0, 60000);
-		CHECK(nothing_is_imported());
+		on(2);
+		CHECK(shows("-j vport show vm3", "{'tags':{'rack':'1'}}"));
+		on(0);
 	}
 }
 

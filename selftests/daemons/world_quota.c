@@ -178,7 +178,7 @@ static bool acme_nests_shared_group(int nr)
 static void test_hidden_costs(void)
 {
 	const char *crowd = repeat(510, "tier t@ applied-to vport t@ { }\n");
-	const char *many_values = repeat(150, "v;");
+	const char *many_values = text("%sv", repeat(149, "@;"));
 
 	TEST("a disabled rule counts, since the parser expands it")
 	{

@@ -972,7 +972,7 @@ static void test_error_codes(void)
 	TEST("an editor reads what is wrong with its own request, also from another host")
 	{
 		CHECK(fails_with(ERROR_INVALID, EDITOR, "vport-set",
-				 "{'name':'vm3','tag_changes':{'acme-a':'\\n'}}") &&
+				 "{'name':'vm3','tag_changes':{'acme-a':'a\\nb'}}") &&
 		      strstr(printed, "acme-a"));
 		CHECK(fails_with(ERROR_INVALID, EDITOR, "group-del",
 				 "{'name':'acme-new','members':['10.1.2.300']}") &&

@@ -214,7 +214,8 @@ static bool ends_on_h2(bool open)
 		on(i);
 		gone &= soon_shows("-j vport list", "[{}]");
 	}
-	return gone && holds;
+	on(0);
+	return gone && does("vm forget vm3") && holds;
 }
 
 static void test_modes(void)

@@ -1441,11 +1441,16 @@ static void test_decisions(void)
 		tell_of(1, migrate, 1);
 		tell(restart_syncds, 0);
 		tell(pause_briefly, 0);
-		/* The restore takes this tag back, on all hosts. */
+		/* The other hosts' inventory gives this tag to the restored one again. */
 		on(0);
 		CHECK(say(ctl("vport set %s --tag app=web", name_of(WITNESS(0)))));
 		live(1);
 		tell(restore, 0);
+		vms[WITNESS(0)].web = true;
+		settle();
+		on(0);
+		CHECK(say(ctl("vport set %s --tag app=witness", name_of(WITNESS(0)))));
+		vms[WITNESS(0)].web = false;
 		settle();
 	}
 	STORY("two writers in a partition end with one policy")

@@ -1,17 +1,20 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The records of VMs, while two nodes of Proxmox VE are upgraded from release 0.7.0, which has none.
-# A long list, an override and a quarantine are in place, and a connection to each host is busy.
+# The records of VMs, while two nodes of Proxmox VE are upgraded from release 0.8.0, which has
+# no inventory.
+# A long list, an override, a quarantine and machines outside are in place, and a connection to each
+# host is busy.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD ]]; then
-    [[ -n $(release 0.7.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.7.0)" -O0) || { it "release 0.7.0 builds" false; exit 1; }
+    [[ -n $(release 0.8.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.8.0)" -O0) || { it "release 0.8.0 builds" false; exit 1; }
 fi
 
+GONE=(--mac 02:00:00:00:00:99 --ip 10.20.0.9)
 CLASS= # the platform's value of that tag
 declare -A BUILDS=([a]=$OLD [b]=$OLD) FOLLOWER=()
 ctl_on() { on "$1" "${BUILDS[$1]}/dfwctl" -i "${HOST_INSTANCE[$1]}" "${@:2}"; }
@@ -83,24 +86,41 @@ END
         printf "100.%d.%d.0/24\n", 64 + i / 256, i % 256; print last }' >"$TMP/list"
     runs a group add partners --file "$TMP/list" && adopts 1 a && adopts 2 b && serves 1 7000 &&
         serves 2 7000 && CLASS=gold && keeps 1 a 7000 new &&
-        lists a 1 '.tags["dfw-kept"] and .tags.class == "own"' &&
+        lists a 1 '.tags.class == "own"' && runs a machine add nas --ip 10.20.0.1 --tag a=1 &&
+        runs b machine add old --ip 10.20.0.2 && runs b vport add gone "${GONE[@]}" --tag x=1,y=1 &&
+        until_true 30 runs a vm show gone && runs b vport del gone &&
         vm_on a 3 --tag role=web && listen "${VM[3]}" 7000 && serves 3 7000 &&
         runs a quarantine vm3 && talk one "$WIRE" "${VM_IP[1]}" 7000 &&
         talk two "$WIRE" "${VM_IP[2]}" 7000
 }
-must "under 0.7.0, two followed guests have a tag of an operator" begin
+must "under 0.8.0, two followed guests have a tag of an operator" begin
 
 converts() {
     upgrades a && talks one && talks two && keeps 1 a 7000 lab && runs a -j vm show vm1 &&
-        jq -e '.by_operator == {"tags.role": "web", "tags.class": "own"}' "$TMP/out" >/dev/null &&
-        runs a -j vport list --local && not grep -q dfw-kept "$TMP/out"
+        jq -e '.by_operator == {"tags.role": "web", "tags.class": "own"}' "$TMP/out" >/dev/null
 }
-must "an upgrade makes the tag the operator's in the VM's record" converts
+must "an upgrade keeps the operator's tags" converts
 warns() {
     ctl_on a status >"$TMP/out" 2>&1
     grep -q "VM vm1: tag class is own.*says $CLASS" "$TMP/out" || because "$(cat "$TMP/out")"
 }
-it "status then names the override, which 0.7.0 has kept in silence" warns
+it "status still names the override" warns
+# shows HOST CONDITION COMMAND..: the command's result meets the condition
+shows() { runs "$1" -j "${@:3}" && jq -e "$2" "$TMP/out" >/dev/null; }
+has_machines() { until_true 30 shows "$1" "map({(.name): .tags}) | add == $2" machine list; }
+share_machines() {
+    runs a machine set nas --tag +b=2 && shows b '.tags == {"a": "1", "b": "2"}' machine show nas &&
+        runs b machine set nas --tag -a && runs b machine del old &&
+        has_machines a '{"nas": {"b": "2"}}' && has_machines b '{"nas": {"b": "2"}}'
+}
+it "either host changes the machines outside of both" share_machines
+has_left() { shows "$1" 'all(.name != "gone")' vport list; }
+changes_gone() {
+    runs a vport add gone "${GONE[@]}" && shows a '.tags == {"x": "1", "y": "1"}' vm show gone &&
+        syncd_end_on b TERM && runs a vport set gone --tag -x && runs a vport del gone &&
+        DFWSYNCD=$OLD/dfwsyncd syncd_on b && cluster_whole && until_true 60 has_left b
+}
+it "a VM that was deleted under 0.8.0 returns with its tags, and loses one" changes_gone
 sets() { runs "$1" vport set "vm$2" --tag "+role=$3"; }
 from_old() { sets b 1 db && keeps 1 a 7001 test; }
 it "the old host changes the record of a guest on the new one" from_old
@@ -122,3 +142,10 @@ it "after the last upgrade, a deleted guest is restored on that host with its ta
 
 releases() { runs b unquarantine vm3 && serves 3 7000; }
 it "the quarantine has lasted, until it is ended" releases
+
+keeps_inventory() {
+    has_machines a '{"nas": {"b": "2"}}' && has_machines b '{"nas": {"b": "2"}}' &&
+        runs b vport add gone "${GONE[@]}" && shows b '.tags == {"y": "1"}' vm show gone &&
+        { ctl_on a status >"$TMP/out" 2>&1; not grep "has lost to" "$TMP/out"; }
+}
+it "the last host's older copies of the records count for nothing" keeps_inventory

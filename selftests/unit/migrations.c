@@ -10,6 +10,8 @@
 #include "libdfw/store/state_db.h"
 #include "libdfw/store/sync_db.h"
 #include "loader/flowlog/database.h"
+#include "libdfw/store/machines.h"
+#include "libdfw/store/vm_facts.h"
 
 #define RELEASE "selftests/data/releases/0.8.0"
 
@@ -92,10 +94,33 @@ static const char *released(const char *name, char path[PATH_MAX])
 	return path;
 }
 
+static const char *setting_of(struct db *db, struct arena *arena, const char *nic,
+			      const char *setting)
+{
+	struct vm_facts found = {};
+
+	vm_facts_add(db, arena, &found, arena_printf(arena, INDEX_NIC "%s", nic));
+	return facts_value(&found.facts, arena_printf(arena, FACT_VM "%s", setting));
+}
+
+static void check_inventory(struct db *db)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct machine *nas = saved_machine(db, &arena, "nas1");
+
+	CHECK(streq(setting_of(db, &arena, "manual/gone 52:54:00:00:09:00", "tags.role"), "old"));
+	CHECK(streq(setting_of(db, &arena, "manual/vm1 02:00:00:00:77:01", "tags.role"), "web"));
+	CHECK(streq(setting_of(db, &arena, "proxmox/101 52:54:00:00:01:00", "tags.env"), "test"));
+	CHECK(streq(setting_of(db, &arena, "proxmox/101 52:54:00:00:01:01", "tags.zone"), "pci"));
+	CHECK(nas && string_list_has(&nas->ips, "10.20.0.50") && nas->tags.nr == 2);
+	CHECK_EQ(saved_facts_count(db), 4);
+}
+
 static void check_state_db(struct db *db)
 {
 	CHECK_EQ(number(db, "SELECT count(*) FROM vports"), 4);
-	CHECK_EQ(number(db, "SELECT count(*) FROM former_vports"), 1);
+	if (db)
+		check_inventory(db);
 	CHECK_EQ(number(db, "SELECT count(*) FROM revisions"), 1);
 	CHECK_EQ(number(db, "SELECT count(*) FROM members"), 1);
 	CHECK_EQ(number(db, "SELECT count(*) FROM audit"), 21);

@@ -319,7 +319,6 @@ static void measure(unsigned int nr, struct cost *cost)
 		put(plain_vport(i, i, "web"));
 	start_over();
 	save();
-	db_run(db, "DELETE FROM former_vports");
 	cost->rows = 0;
 	for (int kind = 0; kind < KINDS; kind++) {
 		/* A tag changes, a vport comes, takes a used address, and goes; one more goes. */

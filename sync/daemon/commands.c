@@ -30,8 +30,8 @@ static const char *decisions_error(const struct syncd *d)
 		return d->group_changes.error;
 	if (d->tokens.error[0])
 		return d->tokens.error;
-	if (d->machines.error[0])
-		return d->machines.error;
+	if (inventory_log_error(d))
+		return inventory_log_error(d);
 	if (d->log.error[0])
 		return d->log.error;
 	return NULL;
@@ -186,8 +186,13 @@ static void on_answers(void *call, json_t *answers)
 }
 
 /* Returns how long another host may take to answer. `operation` is NULL for an unknown command. */
-static int64_t ask_timeout_ms(const struct operation *operation)
+static int64_t ask_timeout_ms(const struct operation *operation, const json_t *arguments)
 {
+	/* A change of VMs goes ahead without the check of a host that is silent. */
+	if (operation == OPERATION(vm_set_here) &&
+	    json_is_true(json_object_get(arguments, "dry_run")))
+		return ASK_MS +
+		       2 * (int64_t)MIN(json_array_size(json_object_get(arguments, "vms")), 10000U);
 	if (!operation)
 		return ASK_MS;
 	if (operation->writes && operation->route != ROUTE_ALL)
@@ -211,8 +216,8 @@ static int ask_hosts(struct syncd *d, struct control_call *call, struct arena *a
 		id = cluster_host_find(d, host);
 	if (host && !id)
 		return fail_invalid("there is no host \"%s\" in the cluster", host);
-	query_gather(d, id, rpc_request_encode(&request), ask_timeout_ms(operation), on_answers,
-		     call);
+	query_gather(d, id, rpc_request_encode(&request),
+		     ask_timeout_ms(operation, asked->arguments), on_answers, call);
 	return 0;
 }
 SYNCD_SERVES(ask, ask_hosts);

@@ -27,7 +27,7 @@
 #include "sync/daemon/log/quarantines.h"
 #include "sync/daemon/log/revisions.h"
 #include "sync/daemon/vports/signatures.h"
-#include "sync/daemon/log/machines.h"
+#include "sync/daemon/log/inventory.h"
 #include "sync/daemon/log/tokens.h"
 #include "sync/daemon/vports/vport_records.h"
 #include "sync/daemon/vports/vports.h"
@@ -59,7 +59,7 @@ struct syncd {
 	struct revisions revisions;
 	struct group_changes group_changes;
 	struct token_delivery tokens;
-	struct machine_delivery machines;
+	struct logged_inventory inventory;
 	struct quarantine_log quarantines;
 	struct change_waiter *change_waiters;
 	struct queries queries;

@@ -199,9 +199,6 @@ static void take_report(struct status_call *status, const struct query_outcome *
 					 .head = digest_parse(report.head)});
 	host->health = report.health;
 	host->error = report.error;
-	if (!host->error && !report.knows_machines && machine_log_has_any(status->d))
-		host->error = "its release does not know machines outside, so rules by their tags "
-			      "miss them there: upgrade it";
 	if (host->behind && !host->error && report.health.free_bytes < DISK_FULL_BYTES)
 		host->error = "its disk is full";
 	if (report.clock_ms > 0 && report.clock_ms < INT64_MAX / 2)

@@ -119,7 +119,7 @@ static enum exit_status print_outcome(const struct invocation *call,
 	machine_changes_print(outcome);
 	if (!outcome->changed)
 		printf("machine %s unchanged\n", machine_plain_name(given_argument(call)));
-	else if (!outcome->changes.items[0].before)
+	else if (outcome->changes.nr && !outcome->changes.items[0].before)
 		puts("it has no vport: only its peers' ends are filtered");
 	return EXIT_DONE;
 }
@@ -128,8 +128,10 @@ RESULT_PRINTER(machine_apply, print_outcome);
 static enum exit_status run_machine_edit(const struct invocation *call)
 {
 	_cleanup_json_ json_t *arguments = given_arguments(call, call->command->operation);
-	const enum exit_status status = vport_take_tags(call, arguments);
+	enum exit_status status = vport_take_tags(call, arguments);
 
+	if (status == EXIT_DONE && streq(call->command->operation, "machine-set"))
+		status = vport_take_values(call, arguments);
 	if (status != EXIT_DONE)
 		return status;
 	return run_operation(call, TAKE_PTR(arguments), print_outcome_stub);
@@ -160,8 +162,7 @@ const struct command machine_add_command = {
 		"An address of a vport is refused. If a vport is given the address later, or "
 		"leases it by DHCP, the vport has it, and `status` reports the machine. A VM "
 		"cannot learn the address merely by using it.\n"
-		"In a cluster, the command needs an operator host. It is refused while a host runs "
-		"a release that does not know machines.",
+		"In a cluster, the command needs an operator host.",
 	.operation = "machine-add",
 	.run = run_machine_edit,
 };
@@ -170,6 +171,7 @@ static const struct option_spec set_options[] = {
 	IP_OPTION("all its addresses; +ADDR adds one, and -ADDR removes one"),
 	TEXT_OPTION("--tag", "K=V", "all its tags; +K=V sets one, and -K removes one",
 		    .repeats = true),
+	VALUE_OPTIONS,
 	TEXT_OPTION("--network", "NAME", "its network; '' for the default one"),
 	DRY_RUN_OPTION,
 	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),

@@ -33,8 +33,13 @@ static enum exit_status print_vms(const struct invocation *call, const struct vm
 }
 RESULT_RUNNER(vm_list, print_vms);
 
+static const struct option_spec list_options[] = {
+	{.name = "--gone", .help = "list the VMs that have a record, but no vport any more"},
+};
+
 const struct command vm_list_command = {
 	.name = "vm list",
+	OPTIONS(list_options),
 	.details = "Each line has what is in force on all NICs of a VM. `vport set` changes it.",
 	.operation = "vm-list",
 	.run = run_print_vms,
@@ -77,6 +82,8 @@ const struct command vm_show_command = {
 static enum exit_status print_forgotten(const struct invocation *call,
 					const struct forgotten_vm_list *forgotten)
 {
+	list_for_each (vm, forgotten)
+		vport_print_lagging(&vm->lagging);
 	if (forgotten->nr)
 		printf("the earlier settings of %s are forgotten\n", forgotten->items[0].id);
 	else
@@ -88,8 +95,8 @@ RESULT_PRINTER(vm_forget, print_forgotten);
 const struct command vm_forget_command = {
 	.name = "vm forget",
 	.argument = VM_ARGUMENT("the name or id of a VM, which need not exist any more"),
-	.details = "What an operator has set for a VM outlives its vports by 30 days. A VM that "
-		   "returns in that time with its id and one of its MACs gets it back. A new VM "
+	.details = "What an operator has set for a VM outlives its vports. A VM that "
+		   "returns with its id and one of its MACs gets it back. A new VM "
 		   "with the same id does not, and `status` says what it has missed. This "
 		   "command ends both, on all hosts. It changes no present vport, and ends no "
 		   "quarantine.",

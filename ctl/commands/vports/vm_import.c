@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `vm import`, which takes the tags of VMs, and machines outside, from an inventory. */
+#include <ctype.h>
+
 #include "ctl/cli/client.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/options.h"
@@ -8,6 +10,10 @@
 #include "common/base/hash_table.h"
 #include "import/assets.h"
 #include "ops/vports/vms.h"
+#include "ctl/commands/vports/vport.h"
+#include "ctl/cli/remote.h"
+#include "libdfw/model/policy/tag_spellings.h"
+#include "ops/rpc/instance.h"
 
 #define MAX_ERRORS 20 /* further ones are only counted */
 
@@ -39,13 +45,13 @@ struct vm_import {
 	struct arena *arena;
 	const char *file;
 	struct hash_table vms_by_name; /* struct vm_matches, by name and by id */
+	struct hash_table vms_by_stem; /* struct vm_info, also of those that are gone */
 	struct hash_table machines_by_name;
 	struct hash_table assets_by_id; /* the row for each VM or machine */
 	size_t nr_errors;
 	size_t nr_vms_with_addresses;
 	struct string_list kept_tags; /* the platforms' tags whose cells are empty */
 	struct vm_set_arguments vms;
-	struct machine_apply_arguments machines;
 	struct imported_assets result;
 };
 
@@ -69,7 +75,11 @@ static struct string_map given_tag_columns(const struct vm_import *import, const
 
 static enum exit_status read_inventory_file(const struct vm_import *import, struct assets *assets)
 {
+	_cleanup_policy_ struct policy *policy =
+		remote_api_in_use() ? NULL : policy_enforced(import->call->instance, 0);
+	const struct tag_spellings spellings = tag_spellings_of(import->arena, policy);
 	struct asset_columns columns = {
+		.spellings = &spellings,
 		.name = given_value(import->call, "--name"),
 		.tags = given_tag_columns(import, "--tag"),
 		.lists = given_tag_columns(import, "--list"),
@@ -103,26 +113,62 @@ static void index_vm(struct vm_import *import, const char *name, const struct vm
 	*list_push(arena, matches) = vm;
 }
 
-static enum exit_status read_fleet(struct vm_import *import)
+/* Returns a name in lower case, and without a domain. */
+static const char *stem_of(struct arena *arena, const char *name)
 {
-	struct machine_info_list machines;
-	struct vm_info_list vms;
-	enum exit_status status = command_invoke(vm_list, import->call, import->arena, NULL, &vms);
+	char *stem = arena_copy(arena, name, strcspn(name, "."));
 
-	if (status == EXIT_DONE)
-		status = command_invoke(machine_list, import->call, import->arena, NULL, &machines);
+	for (char *letter = stem; *letter; letter++)
+		*letter = (char)tolower((unsigned char)*letter);
+	return stem;
+}
+
+/* `current` waits for the VMs that other hosts have only just got. */
+static enum exit_status read_vms(struct vm_import *import, bool current)
+{
+	struct vm_info_list vms, gone = {};
+	enum exit_status status =
+		command_invoke(vm_list, import->call, import->arena,
+			       &(struct vm_list_arguments){.current = current}, &vms);
+
+	if (status == EXIT_DONE && current)
+		status = command_invoke(vm_list, import->call, import->arena,
+					&(struct vm_list_arguments){.gone = true}, &gone);
 	if (status != EXIT_DONE)
 		return status;
 	/* A VM that is missing from the list would be taken for a machine outside. */
 	if (answer_was_incomplete())
 		return command_error("the list of VMs is incomplete; nothing was changed");
+	import->vms_by_name = (struct hash_table){};
 	list_for_each (vm, &vms) {
 		index_vm(import, vm->id, vm);
 		index_vm(import, vm->name, vm);
+		hash_table_add_name(import->arena, &import->vms_by_stem,
+				    stem_of(import->arena, vm->name), vm);
 	}
+	list_for_each (vm, &gone)
+		hash_table_add_name(import->arena, &import->vms_by_stem,
+				    stem_of(import->arena, vm->name), vm);
+	return EXIT_DONE;
+}
+
+static enum exit_status read_fleet(struct vm_import *import, const struct assets *assets)
+{
+	struct machine_info_list machines;
+	enum exit_status status = read_vms(import, false);
+
+	if (status == EXIT_DONE)
+		status = command_invoke(machine_list, import->call, import->arena, NULL, &machines);
+	if (status != EXIT_DONE)
+		return status;
 	list_for_each (info, &machines)
 		hash_table_add_name(import->arena, &import->machines_by_name, info->machine.name,
 				    info);
+	list_for_each (asset, assets)
+		if (!hash_table_find_name(&import->vms_by_name, asset->name) &&
+		    !hash_table_find_name(&import->machines_by_name,
+					  machine_plain_name(asset->name)))
+			return read_vms(import, true);
 	return EXIT_DONE;
 }
 
@@ -205,6 +251,8 @@ static void plan_machine(struct vm_import *import, struct asset *asset)
 	struct arena *arena = import->arena;
 	const char *name = machine_plain_name(asset->name);
 	const bool exists = hash_table_find_name(&import->machines_by_name, name);
+	const struct vm_info *alike =
+		hash_table_find_name(&import->vms_by_stem, stem_of(arena, asset->name));
 	struct machine_edit edit = {
 		.settings = {.name = name, .network = asset->network, .tag_changes = asset->tags},
 		.place = arena_printf(arena, "%s:%u", import->file, asset->line),
@@ -214,6 +262,16 @@ static void plan_machine(struct vm_import *import, struct asset *asset)
 		edit.settings.ips = &asset->ips;
 	if (!given(import->call, "--outside") && exists)
 		refuse_asset(import, asset, "%s is a machine outside, which needs --outside", name);
+	else if (alike && !exists && !alike->vports.nr)
+		refuse_asset(
+			import, asset,
+			"VM %s has no vport: if it is gone for good, run `dfwctl vm forget %s`",
+			alike->name, alike->id);
+	else if (alike && !exists)
+		refuse_asset(import, asset,
+			     "there is no VM \"%1$.80s\", but one called %2$s: write that name, "
+			     "or " POLICY_MACHINE "%1$.80s for a machine outside",
+			     asset->name, alike->name);
 	else if (!given(import->call, "--outside"))
 		refuse_asset(import, asset, "there is no VM \"%.80s\"", asset->name);
 	else if (!exists && !asset->ips.nr)
@@ -221,7 +279,7 @@ static void plan_machine(struct vm_import *import, struct asset *asset)
 			     "there is no VM \"%.80s\", and a machine outside needs an address",
 			     asset->name);
 	else if (is_first_row(import, asset, arena_printf(arena, POLICY_MACHINE "%s", name)))
-		*list_push(arena, &import->machines.machines) = edit;
+		*list_push(arena, &import->vms.machines) = edit;
 }
 
 static void plan_asset(struct vm_import *import, struct asset *asset)
@@ -271,77 +329,23 @@ static enum exit_status plan_import(struct vm_import *import, const struct asset
 
 /* ---- Applying -------------------------------------------------------------------------------- */
 
-static enum exit_status set_vms(struct vm_import *import, bool dry_run)
-{
-	struct vm_set_result result = {};
-	enum exit_status status = EXIT_DONE;
-
-	import->vms.dry_run = dry_run;
-	import->vms.force = given_force(import->call);
-	if (import->vms.vms.nr)
-		status = command_invoke(vm_set, import->call, import->arena, &import->vms, &result);
-	if (status == EXIT_DONE && result.changed)
-		import->result.changed = true;
-	return status;
-}
-
-static enum exit_status set_machines(struct vm_import *import, bool dry_run)
-{
-	struct machine_outcome outcome = {};
-	enum exit_status status = EXIT_DONE;
-
-	import->machines.options = (struct machine_options){dry_run, given_force(import->call)};
-	if (import->machines.machines.nr)
-		status = command_invoke(machine_apply, import->call, import->arena,
-					&import->machines, &outcome);
-	if (status != EXIT_DONE)
-		return status;
-	import->result.machines = outcome.changes;
-	if (outcome.changed)
-		import->result.changed = true;
-	return EXIT_DONE;
-}
-
-static struct machine_edit edit_that_undoes(const struct machine_change *change)
-{
-	struct machine *before = change->before;
-
-	if (!before)
-		return (struct machine_edit){.settings.name = change->name, .action = MACHINE_DEL};
-	return (struct machine_edit){.settings = {.name = change->name,
-						  .ips = &before->ips,
-						  .network = string_or(before->network, ""),
-						  .tags = &before->tags}};
-}
-
-static void undo_machines(struct vm_import *import)
-{
-	struct machine_edit_list edits = {};
-
-	list_for_each (change, &import->result.machines)
-		*list_push(import->arena, &edits) = edit_that_undoes(change);
-	import->machines.machines = edits;
-	if (set_machines(import, false) != EXIT_DONE)
-		print_error("the machines outside stay changed: repeat the import");
-}
-
-/* The VMs and the machines are two changes. Both are checked first, and if the second fails
- * nevertheless, the first is taken back. */
 static enum exit_status apply_import(struct vm_import *import)
 {
-	enum exit_status status = set_machines(import, true);
+	struct vm_set_result result;
+	enum exit_status status;
 
-	if (status == EXIT_DONE)
-		status = set_vms(import, true);
-	if (status != EXIT_DONE || import->result.dry_run)
-		return status;
-	status = set_machines(import, false);
+	if (!import->vms.vms.nr && !import->vms.machines.nr)
+		return EXIT_DONE;
+	import->vms.brief = true;
+	import->vms.dry_run = import->result.dry_run;
+	import->vms.force = given_force(import->call);
+	status = command_invoke(vm_set, import->call, import->arena, &import->vms, &result);
 	if (status != EXIT_DONE)
 		return status;
-	status = set_vms(import, false);
-	if (status != EXIT_DONE)
-		undo_machines(import);
-	return status;
+	import->result.changed = result.changed;
+	import->result.machines = result.machines;
+	vport_print_lagging(&result.lagging);
+	return EXIT_DONE;
 }
 
 static void print_imported(const struct imported_assets *result)
@@ -374,7 +378,7 @@ static enum exit_status run_vm_import(const struct invocation *call)
 		return input_error("vm import: it always covers all hosts");
 	status = read_inventory_file(&import, &assets);
 	if (status == EXIT_DONE)
-		status = read_fleet(&import);
+		status = read_fleet(&import, &assets);
 	if (status == EXIT_DONE)
 		status = plan_import(&import, &assets);
 	if (status == EXIT_DONE)

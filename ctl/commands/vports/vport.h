@@ -33,4 +33,14 @@ void warn_of_open_vport(const char *vport, const char *host, enum open_reason re
 /* After a successful command, warns or fails if vports are unfiltered; see enum if_open. */
 enum exit_status tell_open_vports(const struct invocation *call);
 
+/* Names the hosts that do not enforce a change yet, on the standard error. */
+void vport_print_lagging(const struct string_map *lagging);
+
+#define VALUE_OPTIONS                                                               \
+	TEXT_OPTION("--add-value", "K=V", "add V to the values that the tag K has", \
+		    .repeats = true),                                               \
+		TEXT_OPTION("--remove-value", "K=V", "take V from those values", .repeats = true)
+/* Adds these options to the arguments of an operation. */
+enum exit_status vport_take_values(const struct invocation *call, json_t *arguments);
+
 #endif

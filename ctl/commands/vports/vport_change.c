@@ -16,6 +16,7 @@
 #include "ops/vports/vms.h"
 #include "common/base/word_list.h"
 #include "libdfw/model/valid_names.h"
+#include "policy/tag_values.h"
 
 static bool has_value(const json_t *list, const json_t *value)
 {
@@ -112,6 +113,39 @@ enum exit_status vport_take_tags(const struct invocation *call, json_t *argument
 	return EXIT_DONE;
 }
 
+static enum exit_status take_values(const struct invocation *call, const char *option,
+				    const char *member, json_t *arguments)
+{
+	_cleanup_json_ json_t *values = json_object();
+	_cleanup_arena_ struct arena arena = {};
+	const char *text;
+
+	for (size_t n = 0; (text = given_nth(call, option, n)); n++) {
+		char *value = arena_strdup(&arena, text);
+		const char *key = strsep(&value, "=");
+
+		if (!value)
+			return input_error("%s: '%s' is not KEY=VALUE", option, text);
+		if (json_text(values, key))
+			value = arena_printf(&arena, "%s" TAG_VALUE_SEPARATOR "%s",
+					     json_text(values, key), value);
+		json_object_set_new(values, key, json_string(value));
+	}
+	json_object_del(arguments, member);
+	if (json_object_size(values))
+		json_object_set(arguments, member, values);
+	return EXIT_DONE;
+}
+
+enum exit_status vport_take_values(const struct invocation *call, json_t *arguments)
+{
+	const enum exit_status status = take_values(call, "--add-value", "add_values", arguments);
+
+	if (status != EXIT_DONE)
+		return status;
+	return take_values(call, "--remove-value", "remove_values", arguments);
+}
+
 static enum exit_status take_field(const struct invocation *call, const struct vport_field *field,
 				   json_t *arguments)
 {
@@ -154,6 +188,30 @@ static const char *outlook(const struct vport_edit_result *result)
 }
 
 /* Prints the outcome of `vport add` or `vport set`. `done` is "added" or "changed". */
+void vport_print_lagging(const struct string_map *lagging)
+{
+	list_for_each (host, lagging) {
+		if (streq(host->key, "*"))
+			print_error("note: other hosts may not enforce the change yet: %s",
+				    host->value);
+		else
+			print_error("note: host %s does not enforce the change yet: %s", host->key,
+				    host->value);
+	}
+}
+
+static void print_tag_difference(const struct tag_difference *tags)
+{
+	if (!tags->tags_removed.nr && !tags->tags_added.nr)
+		return;
+	printf("  tags:");
+	list_for_each (tag, &tags->tags_removed)
+		printf(" -%s=%s", tag->key, tag->value);
+	list_for_each (tag, &tags->tags_added)
+		printf(" +%s=%s", tag->key, tag->value);
+	putchar('\n');
+}
+
 static void print_changed_vport(const char *name, const char *done,
 				const struct vport_edit_result *result)
 {
@@ -161,7 +219,9 @@ static void print_changed_vport(const char *name, const char *done,
 
 	if (!result->changed)
 		done = "unchanged";
-	printf("vport %s %s: %s\n", name, done, outlook(result));
+	printf("vport %s %s: %s\n", name, done,
+	       status->uuid ? outlook(result) : "its host gets that when it returns");
+	print_tag_difference(&result->tags);
 	if (status->local.confirm_left_s)
 		printf("it returns to monitor mode in %lld s, unless you %srun "
 		       "`dfwctl vport confirm %s`\n",
@@ -415,12 +475,16 @@ static enum exit_status print_outcomes(struct vport_command *command, json_t *js
 	list_for_each (result, &command->results) {
 		const char *name = result->now.vport.name;
 
-		if (!call->json && given(call, "--dry-run"))
+		if (!call->json && given(call, "--dry-run")) {
 			printf("vport %s would be %s\n", name,
 			       result->changed ? command->done : "unchanged");
-		else if (!call->json)
+			print_tag_difference(&result->tags);
+		} else if (!call->json) {
 			print_changed_vport(name, command->done, result);
-		if (!given(call, "--dry-run") && review_vport(command, result) != EXIT_DONE)
+		}
+		vport_print_lagging(&result->lagging);
+		if (!given(call, "--dry-run") && result->now.vport.status.uuid &&
+		    review_vport(command, result) != EXIT_DONE)
 			status = EXIT_FAILED;
 	}
 	if (given(call, "--dry-run"))
@@ -502,6 +566,7 @@ static enum exit_status change_vms(const struct invocation *call, struct arena *
 				   struct vm_set_arguments request, json_t **results)
 {
 	_cleanup_json_ json_t *result = NULL;
+	struct string_map lagging;
 	enum exit_status status;
 
 	for (size_t i = 0; call->nr_arguments > 1 && i < call->nr_arguments; i++) {
@@ -513,6 +578,8 @@ static enum exit_status change_vms(const struct invocation *call, struct arena *
 	status = call_operation(call, "vm-set",
 				value_encode_request(&type_vm_set_arguments, &request), &result);
 	*results = json_incref(json_object_get(result, "vports"));
+	record_decode(string_map, json_object_get(result, "lagging"), arena, &lagging);
+	vport_print_lagging(&lagging);
 	return status;
 }
 
@@ -554,7 +621,7 @@ static bool suits_many_vms(const struct invocation *call, const char *option)
 	for (size_t i = 0; i < nr_vport_fields; i++)
 		if (streq(vport_fields[i].option, option))
 			return setting_is_vms(vport_fields[i].key);
-	return word_listed("--pin --learn", option);
+	return word_listed("--pin --learn --add-value --remove-value", option);
 }
 
 static enum exit_status check_set_options(const struct invocation *call)
@@ -630,16 +697,22 @@ static enum exit_status run_vport_set(const struct invocation *call)
 {
 	_cleanup_command_ struct vport_command command = {call, "changed",
 							  .arguments = json_object()};
+	const bool changes_values = given(call, "--add-value") || given(call, "--remove-value");
 	enum exit_status status = check_set_options(call);
 	const char *nic_setting;
 	bool is_for_vm;
 
 	if (status == EXIT_DONE)
 		status = vport_arguments(call, command.arguments);
+	if (status == EXIT_DONE)
+		status = vport_take_values(call, command.arguments);
 	if (status != EXIT_DONE)
 		return status;
 	nic_setting = vm_request_nic_setting(command.arguments);
-	is_for_vm = vm_request_is_for_vm(command.arguments);
+	is_for_vm = changes_values || vm_request_is_for_vm(command.arguments);
+	if (changes_values && nic_setting)
+		return input_error("vport set: %s needs a command of its own",
+				   option_of_key(&command.arena, nic_setting));
 	if (!selects_many(call) && (given(call, "--tag") || given(call, "--ip") ||
 				    given(call, "--pin") || (is_for_vm && nic_setting)))
 		command.before = present_vports(call, &command.arena, given_argument(call));
@@ -723,6 +796,7 @@ static const struct option_spec vport_set_options[] = {
 		.help = "forget a learned address, or \"all\"; an address in use is learned again",
 		.check = check_forgotten,
 		.repeats = true},
+	VALUE_OPTIONS,
 	{.name = "--pin", .help = "make the learned addresses given ones"},
 	{.name = "--learn",
 	 .help = "make the given addresses learned ones, and learn further ones"},
@@ -778,7 +852,8 @@ const struct command vport_set_command = {
 	.details =
 		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
 		"replace all values of their kind. With a + before the value they add one, and "
-		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay.\n"
+		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay. "
+		"--tag +K=V replaces all values of the tag K, and --add-value keeps them.\n"
 		"With --tag, --profile, --mode, --pin or --learn, the name or id of a VM means the "
 		"whole VM, with the NICs that it gets later. What is set for one NIC, by its own "
 		"name or with --nic, overrides that. A name that several VMs have is refused. The "
@@ -787,8 +862,9 @@ const struct command vport_set_command = {
 		"For a guest of dfw-follow, these settings override the platform's, and last until "
 		"they are handed back: by --tag -K, or by an empty value such as --profile ''. "
 		"--tag K=V replaces only the operator's tags. See `vm show`.\n"
-		"In a cluster the command goes to the vport's host, which accepts changes only "
-		"locally and from operator hosts.\n"
+		"In a cluster, only an operator host can change the VMs of other hosts. The "
+		"command "
+		"returns when the live hosts enforce the change, and names the others.\n"
 		"--adopt is for a VM that arrives from a host without dfw. As with `vport add`, "
 		"the time does not run while the device exists and the VM has not sent on it yet.\n"
 		"In monitor mode the vport evaluates, counts and records all packets, but drops "

@@ -155,93 +155,208 @@ struct policy_vport machine_as_vport(struct arena *arena, const struct machine *
 	return vport;
 }
 
-/* ---- Lists ----------------------------------------------------------------------------------- */
-
-const struct machine *machine_list_find(const struct machine_list *list, const char *name)
+static const char *copy_text(char **end, const char *text)
 {
-	const size_t at = LOWER_BOUND(i, 0, list->nr, strcmp(list->items[i].name, name) < 0);
+	const char *copy = *end;
 
-	if (at == list->nr || !streq(list->items[at].name, name))
-		return NULL;
-	return &list->items[at];
+	*end = stpcpy(*end, text) + 1;
+	return copy;
 }
 
-static int compare_machine_names(const void *a, const void *b)
+static void *copy_array(char **end, const void *items, size_t bytes)
 {
-	const struct machine *left = a, *right = b;
+	void *copy = *end;
 
-	return strcmp(left->name, right->name);
+	if (bytes)
+		*end = mempcpy(*end, items, bytes);
+	return copy;
 }
 
-struct machine_list machine_list_after(struct arena *arena, const struct machine_list *list,
-				       const struct machine_change_list *changes)
+static size_t vport_bytes(const struct policy_vport *vport)
 {
-	_cleanup_dict_ struct string_set changed = {};
-	struct machine_list after = {};
+	size_t bytes = vport->nr_tags * sizeof(*vport->tags) +
+		       vport->nr_spaces * sizeof(*vport->spaces) +
+		       vport->nr_addresses * sizeof(*vport->addresses) +
+		       vport->nr_networks * sizeof(*vport->networks) + strlen(vport->name) + 1;
 
-	list_for_each (change, changes)
-		if (string_set_add(&changed, change->name) && change->after)
-			*list_push(arena, &after) = *change->after;
-	list_for_each (machine, list)
-		if (!dict_has(&changed, machine->name))
-			*list_push(arena, &after) = *machine;
-	list_sort(&after, compare_machine_names);
-	return after;
+	for (size_t i = 0; i < vport->nr_tags; i++)
+		bytes += strlen(vport->tags[i].key) + strlen(vport->tags[i].value) + 2;
+	return bytes;
 }
 
-struct machine_change_list machine_list_compare(struct arena *arena,
-						const struct machine_list *before,
-						const struct machine_list *after)
+/* Copies a machine's arrays and texts to `end`, where vport_bytes() are free. */
+static struct policy_vport copy_vport(char *end, const struct policy_vport *vport)
 {
-	struct machine_change_list changes = {};
+	struct policy_tag *tags = copy_array(&end, vport->tags, vport->nr_tags * sizeof(*tags));
+	struct policy_vport copy = *vport;
 
-	list_for_each (old, before)
-		if (!machine_list_find(after, old->name))
-			*list_push(arena, &changes) = (struct machine_change){old->name, old, NULL};
-	list_for_each (new, after) {
-		struct machine *old = (struct machine *)machine_list_find(before, new->name);
-
-		if (!old || !record_equal(machine, old, new))
-			*list_push(arena, &changes) = (struct machine_change){new->name, old, new};
+	copy.tags = tags;
+	copy.spaces = copy_array(&end, vport->spaces, vport->nr_spaces * sizeof(*vport->spaces));
+	copy.addresses =
+		copy_array(&end, vport->addresses, vport->nr_addresses * sizeof(*vport->addresses));
+	copy.networks =
+		copy_array(&end, vport->networks, vport->nr_networks * sizeof(*vport->networks));
+	copy.name = copy_text(&end, vport->name);
+	for (size_t i = 0; i < vport->nr_tags; i++) {
+		tags[i].key = copy_text(&end, tags[i].key);
+		tags[i].value = copy_text(&end, tags[i].value);
 	}
-	return changes;
+	return copy;
+}
+
+struct policy_vport machine_vport_copy(struct arena *arena, const struct policy_vport *vport)
+{
+	return copy_vport(arena_alloc(arena, vport_bytes(vport)), vport);
 }
 
 /* ---- The set --------------------------------------------------------------------------------- */
 
-static void add_to_machine_set(struct machine_set *set, const struct machine *machine)
+/* Returns the machine in one malloc'd block. */
+static struct remote_vport *new_member(const struct machine *machine)
 {
-	const struct policy_vport vport = machine_as_vport(&set->arena, machine);
-	struct remote_vport *new =
-		arena_alloc(&set->arena, sizeof(*new) + nr_claims(&vport) * sizeof(*new->keys));
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy_vport vport = machine_as_vport(&arena, machine);
+	const size_t nr_keys = nr_claims(&vport);
+	struct remote_vport *new = must_have(
+		calloc(1, sizeof(*new) + nr_keys * sizeof(*new->keys) + vport_bytes(&vport)));
 
 	new->host = "";
 	new->share = "";
 	new->liveness = LIVENESS_DEVICE;
-	new->vport = vport;
+	new->vport = copy_vport((char *)(new->keys + nr_keys), &vport);
 	machine_uuid(machine->name, new->uuid);
-	claim_index_add(&set->index, new->keys, claims_of_vport(&vport, new->uuid, new, new->keys));
-	*list_push(&set->arena, &set->vports) = new;
+	claims_of_vport(&new->vport, new->uuid, new, new->keys);
+	return new;
+}
+
+static void index_member(struct machine_set *set, const struct remote_vport *member)
+{
+	claim_index_add(&set->index, member->keys, nr_claims(&member->vport));
+}
+
+static void unindex_member(struct machine_set *set, const struct remote_vport *member)
+{
+	claim_index_remove(&set->index, member->keys, nr_claims(&member->vport));
+}
+
+static const char *member_name(const struct remote_vport *member)
+{
+	return machine_plain_name(member->vport.name);
+}
+
+static int compare_change_names(const void *left, const void *right)
+{
+	const struct machine_change *a = left, *b = right;
+
+	return strcmp(a->name, b->name);
+}
+
+/* Appends the base's machines from `first` up to `end`. */
+static void share_members(struct machine_set *set, size_t first, size_t end)
+{
+	if (end > first)
+		memcpy(set->vports.items + set->vports.nr, set->base->vports.items + first,
+		       (end - first) * sizeof(struct remote_vport *));
+	set->vports.nr += end - first;
+}
+
+struct machine_set *machine_set_after(const struct machine_set *base,
+				      const struct machine_change_list *changes)
+{
+	struct machine_set *set = must_have(calloc(1, sizeof(*set)));
+	struct remote_vport **old = base->vports.items;
+	_cleanup_arena_ struct arena arena = {};
+	struct machine_change_list sorted = {};
+	size_t done = 0;
+
+	list_for_each (change, changes)
+		*list_push(&arena, &sorted) = *change;
+	list_sort(&sorted, compare_change_names);
+	set->base = base;
+	set->vports.items = must_have(
+		malloc((base->vports.nr + changes->nr + 1) * sizeof(struct remote_vport *)));
+	list_for_each (change, &sorted) {
+		const size_t at = LOWER_BOUND(i, done, base->vports.nr,
+					      strcmp(member_name(old[i]), change->name) < 0);
+
+		if (change > sorted.items && streq(change[-1].name, change->name))
+			continue;
+		share_members(set, done, at);
+		done = at;
+		if (at < base->vports.nr && streq(member_name(old[at]), change->name))
+			dict_put(&set->replaced, change->name, old[done++]);
+		if (!change->after)
+			continue;
+		*list_push(NULL, &set->added) = set->vports.items[set->vports.nr++] =
+			new_member(change->after);
+		index_member(set, set->added.items[set->added.nr - 1]);
+	}
+	share_members(set, done, base->vports.nr);
+	return set;
+}
+
+void machine_set_commit(struct machine_set *set, struct machine_set *after)
+{
+	dict_for_each (old, &after->replaced) {
+		unindex_member(set, old);
+		free(old);
+	}
+	list_for_each (new, &after->added) {
+		unindex_member(after, *new);
+		index_member(set, *new);
+	}
+	after->added.nr = 0;
+	free(set->vports.items);
+	set->vports.items = TAKE_PTR(after->vports.items);
+	set->vports.nr = after->vports.nr;
+	machine_set_free(after);
 }
 
 struct machine_set *machine_set_new(const struct machine_list *list)
 {
 	struct machine_set *set = must_have(calloc(1, sizeof(*set)));
+	_cleanup_arena_ struct arena arena = {};
+	struct machine_change_list changes = {};
 
-	record_copy(machine_list, &set->arena, &set->records, list);
-	list_for_each (machine, &set->records)
-		add_to_machine_set(set, machine);
+	list_for_each (machine, list)
+		*list_push(&arena, &changes) =
+			(struct machine_change){machine->name, NULL, machine};
+	machine_set_commit(set, machine_set_after(set, &changes));
 	return set;
+}
+
+static void free_member(struct machine_set *set, struct remote_vport *member)
+{
+	unindex_member(set, member);
+	free(member);
 }
 
 void machine_set_free(struct machine_set *set)
 {
 	if (!set)
 		return;
-	list_for_each (one, &set->vports)
-		claim_index_remove(&set->index, (*one)->keys, nr_claims(&(*one)->vport));
-	arena_free(&set->arena);
+	list_for_each (member, &set->added)
+		free_member(set, *member);
+	for (size_t i = 0; !set->base && i < set->vports.nr; i++)
+		free_member(set, set->vports.items[i]);
+	dict_clear(&set->replaced);
+	free(set->added.items);
+	free(set->vports.items);
 	free(set);
+}
+
+static struct remote_vport *find_claim(const struct machine_set *set, struct claim_key key)
+{
+	struct claim_search search = {.key = key};
+	struct remote_vport *found = set ? claim_index_next(&set->index, &search) : NULL;
+
+	if (found || !set || !set->base)
+		return found;
+	search = (struct claim_search){.key = key};
+	while ((found = claim_index_next(&set->base->index, &search)))
+		if (!dict_has(&set->replaced, member_name(found)))
+			break;
+	return found;
 }
 
 size_t machine_set_size(const struct machine_set *set)
@@ -251,19 +366,11 @@ size_t machine_set_size(const struct machine_set *set)
 
 struct remote_vport *machine_set_find(const struct machine_set *set, const uint8_t uuid[16])
 {
-	struct claim_search search = {.key = claim_of_uuid(uuid)};
-
-	if (!set)
-		return NULL;
-	return claim_index_next(&set->index, &search);
+	return find_claim(set, claim_of_uuid(uuid));
 }
 
 const struct remote_vport *machine_set_owner(const struct machine_set *set, uint64_t space,
 					     const struct dfw_addr *address)
 {
-	struct claim_search search = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
-
-	if (!set)
-		return NULL;
-	return claim_index_next(&set->index, &search);
+	return find_claim(set, claim_of_prefix(space, address, DFW_ADDR_BITS));
 }

@@ -12,8 +12,8 @@
 
 #include "libdfw/model/vports/remote_list.h"
 
-#define MACHINES_MAX	  10000
-#define MACHINE_MAX_BYTES 2048 /* as JSON; so all of them fit into one request to dfwd */
+#define MACHINES_MAX	  50000
+#define MACHINE_MAX_BYTES 2048 /* as JSON */
 #define MACHINE_NAME_MAX  (DFW_VPORT_NAME_LEN - sizeof(POLICY_MACHINE))
 
 #define MACHINE_FIELDS(F)                                                                   \
@@ -41,26 +41,28 @@ void machine_uuid(const char *name, uint8_t uuid[16]);
 /* Returns a valid machine as the compiler sees it. It points into the record and the arena. */
 struct policy_vport machine_as_vport(struct arena *arena, const struct machine *machine);
 
-/* Returns the machine of this name in a list that is sorted by name, or NULL. */
-const struct machine *machine_list_find(const struct machine_list *list, const char *name);
-/* Returns the list after the changes, sorted by name. It shares the strings of both. */
-struct machine_list machine_list_after(struct arena *arena, const struct machine_list *list,
-				       const struct machine_change_list *changes);
-/* Returns the changes between two lists that are sorted by name. They point into the lists. */
-struct machine_change_list machine_list_compare(struct arena *arena,
-						const struct machine_list *before,
-						const struct machine_list *after);
+/* Returns a copy of such a vport, in the arena. */
+struct policy_vport machine_vport_copy(struct arena *arena, const struct policy_vport *vport);
 
-/* All machines, as dfwd keeps them. A set does not change, but is replaced. */
+/* All machines, as dfwd keeps them. */
 struct machine_set {
-	struct machine_list records;	       /* sorted by name */
-	LIST_OF(struct remote_vport *) vports; /* in the same order; they have no JSON */
+	LIST_OF(struct remote_vport *) vports; /* sorted by name; they have no JSON */
 	struct claim_index index;
-	struct arena arena;
+
+	/* A set from machine_set_after() shares the other machines with its base. */
+	const struct machine_set *base;
+	LIST_OF(struct remote_vport *) added;
+	DICT_OF(struct remote_vport) replaced; /* by name */
 };
 
-/* Returns a set with copies of the machines, which must be valid and sorted by name. */
+/* Returns a set with copies of the machines, which must be valid. */
 struct machine_set *machine_set_new(const struct machine_list *list);
+/* Returns the set as it is after the changes, of which only `name` and `after` count. `base` must
+ * not change while the result exists. */
+struct machine_set *machine_set_after(const struct machine_set *base,
+				      const struct machine_change_list *changes);
+/* Turns a set into a result of machine_set_after() for it, and frees that. */
+void machine_set_commit(struct machine_set *set, struct machine_set *after);
 /* Frees the set, which may be NULL. */
 void machine_set_free(struct machine_set *set);
 /* For _cleanup_machine_set_. */

@@ -13,6 +13,10 @@
 
 #define VM_MANUAL "manual/"
 
+/* Whether a vport has ever migrated. The low 24 bits of its epoch are its host's id, and the bits
+ * above count the owners that it has had. */
+#define EPOCH_HAS_MOVED(epoch) ((uint64_t)(epoch) >> 24 > 1)
+
 /* A vport as a part of its VM. */
 struct vm_nic {
 	const char *vport;
@@ -22,7 +26,8 @@ struct vm_nic {
 	const char *host; /* NULL: this host */
 	bool quarantined;
 	bool is_host;	  /* the vport protects a host, and belongs to no VM */
-	bool on_old_host; /* its host runs release 0.7, which changes one vport at a time */
+	bool on_old_host; /* its host runs release 0.8, which has no inventory */
+	bool by_pattern;  /* the configuration of its host has made it */
 };
 
 struct vm_nics {

@@ -165,6 +165,20 @@ struct vm_record vm_record_of(struct arena *arena, const struct vport_spec *spec
 	return vm_record_of_json(arena, json);
 }
 
+static bool has_same_settings(const struct string_map *a, const struct string_map *b)
+{
+	list_for_each (setting, a)
+		if (!streq(string_map_get(b, setting->key), setting->value))
+			return false;
+	return a->nr == b->nr;
+}
+
+bool vm_record_has_layers_of(const struct vm_record *record, const struct vm_record *other)
+{
+	return has_same_settings(&record->vm, &other->vm) &&
+	       has_same_settings(&record->nic, &other->nic);
+}
+
 bool spec_has_record_of(const struct vport_spec *spec, const struct vport_spec *other)
 {
 	return spec->record == other->record || json_equal(spec->record, other->record);

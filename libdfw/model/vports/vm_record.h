@@ -13,15 +13,13 @@
  *	vm        what an operator has set for the whole VM: the rows of VM_SETTINGS.
  *	nic       what an operator has set for this NIC alone.
  *
- * Each vport carries the record, so that it reaches the disk, the other hosts and the destination
- * of a migration along with the vport. In that form, `platform` has only the values that are
- * overridden; the vport's own fields have the others. vm_record_of() gives the complete form.
+ * The last two are kept in the inventory (facts.h). A vport carries the layers from which it was
+ * derived, so that any host can derive it anew. In that form, `platform` has only the values that
+ * are overridden; the vport's own fields have the others. vm_record_of() gives the complete form.
  */
 
 #include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vport.h"
-
-#define VM_RECORD_DAYS 30 /* for so long a record outlives its VM's vports */
 
 #define VM_RECORD_FIELDS(F)                                                                     \
 	F(u32, version, VIEWER, "grows with each change by an operator; 0: there was none",     \
@@ -44,6 +42,8 @@ RECORD_DECLARE(vm_record, VM_RECORD_FIELDS);
 struct vm_record vm_record_of_json(struct arena *arena, const json_t *vport);
 /* Likewise, of a spec. */
 struct vm_record vm_record_of(struct arena *arena, const struct vport_spec *spec);
+/* Whether an operator has set the same in both records. */
+bool vm_record_has_layers_of(const struct vm_record *record, const struct vm_record *other);
 /* Whether both specs carry the same record. */
 bool spec_has_record_of(const struct vport_spec *spec, const struct vport_spec *other);
 /* Whether both specs have the same settings, wherever these come from. */

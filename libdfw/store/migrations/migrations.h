@@ -7,8 +7,8 @@
  * append a step, and check its result in selftests/unit/migrations.c. Never edit a database's first
  * schema, nor a step that has been released: a new database runs all steps too.
  *
- * A step's `convert` sees the tables as they are at that step, so it has SQL of its own, and calls
- * no function of the store.
+ * A step's `convert` sees the tables as they are at that step. So if it calls functions of the
+ * store, a later change of their tables must keep it working, which that test shows.
  */
 
 #include "common/system/db.h"
@@ -16,5 +16,8 @@
 extern const struct db_migration state_db_migrations[];
 extern const struct db_migration sync_db_migrations[];
 extern const struct db_migration flow_db_migrations[];
+
+/* Moves what release 0.8 has kept of VMs and machines into the inventory. */
+int migrate_to_inventory(struct db *db);
 
 #endif

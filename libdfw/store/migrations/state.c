@@ -23,5 +23,15 @@ const struct db_migration state_db_migrations[] = {
 		" INSERT INTO audit_gaps SELECT host, failures, who, '', first, 0 FROM"
 		"  (SELECT host, failures, who, first, max(bytes) FROM users NATURAL JOIN trimmed"
 		"  GROUP BY 1, 2)"},
+	/* The inventory (facts.c). `unsent` is 0, -1 if the cluster has refused the record, or the
+	 * serial number of the command that has changed it. */
+	{.sql = "CREATE TABLE inventory (id TEXT PRIMARY KEY, facts TEXT NOT NULL,"
+		" is_bound INTEGER NOT NULL, unsent INTEGER NOT NULL);"
+		"CREATE INDEX inventory_by_unsent ON inventory (unsent, is_bound);"
+		"CREATE TABLE inventory_keys (key TEXT, id TEXT, PRIMARY KEY (key, id)) WITHOUT "
+		"ROWID;"
+		"CREATE INDEX keys_of_record ON inventory_keys (id)",
+	 .convert = migrate_to_inventory},
+	{.sql = "DROP TABLE former_vports; DELETE FROM settings WHERE key GLOB 'machine/*'"},
 	{},
 };

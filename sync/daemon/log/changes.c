@@ -98,7 +98,7 @@ static int check_progress(struct syncd *d, struct change_waiter *waiter)
 	if (r == 0 && awaited->tokens)
 		r = tokens_progress(d);
 	if (r == 0 && awaited->machines)
-		r = machine_log_progress(d);
+		r = inventory_log_progress(d);
 	if (r == 0 && awaited->published.entry)
 		r = cluster_log_check_saved(d);
 	if (r == -EINPROGRESS && !dfwd_connected(d))
@@ -129,7 +129,7 @@ void changes_turn(struct syncd *d)
 		return;
 	quarantine_log_turn(d);
 	tokens_turn(d);
-	machine_log_turn(d);
+	inventory_log_turn(d);
 	while (*link) {
 		const int r = check_progress(d, *link);
 
@@ -150,5 +150,5 @@ void changes_stop(struct syncd *d)
 	group_changes_stop(d);
 	quarantine_log_stop(d);
 	d->tokens = (struct token_delivery){};
-	d->machines = (struct machine_delivery){};
+	inventory_log_stop(d);
 }

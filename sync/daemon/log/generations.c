@@ -181,7 +181,7 @@ void generations_start(struct syncd *d)
 	sync_policy_realised(d->cluster.sync, d->loop.now_ms, &d->generations.enforced);
 	d->group_changes.repeat = true;
 	d->tokens.saved = 0;
-	d->machines.saved = 0;
+	inventory_log_restart(d);
 	d->quarantines.is_told = false;
 }
 

@@ -326,14 +326,16 @@ static bool follow_policy(struct syncd *d)
 void vport_records_turn(struct syncd *d)
 {
 	struct vport_records *records = &d->vport_records;
+	uint64_t changes;
 
 	if (!d->cluster.sync)
 		return;
-	if (records->changes != d->log.set->record_changes) {
+	changes = d->log.set->record_changes - d->log.set->inventory_changes;
+	if (records->changes != changes) {
 		remote_all_changed(d);
 		records->due = true;
 	}
-	records->changes = d->log.set->record_changes;
+	records->changes = changes;
 	records->due |= follow_policy(d) || knows_all_vports(d) > records->knew_all ||
 			cluster_log_may_record(d) > records->might_record;
 	records->knew_all = knows_all_vports(d);

@@ -1,0 +1,29 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_VM_DERIVE_H
+#define DFW_LOADER_VM_DERIVE_H
+
+/*
+ * Derives the vports of all hosts from the inventory. Each host does so for its own vports, and
+ * publishes them. It does so for another host's vport as long as that has an older record, so a
+ * change holds here even while the VM's host is away. No vport ever gets an older record.
+ */
+
+#include "libdfw/store/facts.h"
+#include "loader/change/vport_editor.h"
+
+/* Notes that the record of the VM with this id has changed. */
+void vm_derive_note(struct vport_editor *editor, const char *vm_id);
+/* Derives the noted VMs, and the vports that were saved. Returns 0, or fail() if a vport of this
+ * host cannot take its change; that is tried again later. */
+int vm_derive_due(struct vport_editor *editor);
+/* Takes other hosts' vports as dfwsyncd reports them, and derives them in place. The records of
+ * those on a host of release 0.8 enter the inventory. */
+void vm_derive_reported(struct vport_editor *editor, json_t *vports);
+/* Lets the record of another host's vport enter the inventory, if it is newer. */
+void vm_derive_adopt(struct fact_writer *writer, const json_t *entry,
+		     const struct vport_spec *spec);
+/* Notes all vports of this host, since dfwd may have ended before it had derived them. */
+void vm_derive_start(struct vport_editor *editor);
+void vm_derive_stop(struct vport_editor *editor);
+
+#endif
