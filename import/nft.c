@@ -3,8 +3,8 @@
  * is given as text. */
 #include <errno.h>
 #include <string.h>
-#include <sys/stat.h>
 
+#include "common/base/file.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 #include "policy/language/words.h"
@@ -1251,9 +1251,10 @@ static const char *chains_first(struct firewall *firewall, const json_t *root)
 /* nft knows neither CRLF nor a byte order mark, so it gets such a file as import_read() gave it. */
 static struct load_step text_loader(struct firewall *firewall, const char *file, const char *text)
 {
-	struct stat saved;
+	_cleanup_free_ char *saved = NULL;
+	size_t bytes;
 
-	if (stat(file, &saved) == 0 && (size_t)saved.st_size == strlen(text))
+	if (file_read(file, IMPORT_MAX_BYTES, &saved, &bytes) == 0 && streq(saved, text))
 		return (struct load_step){"nft -f \"$1\"", file, NULL};
 	return (struct load_step){"nft -I \"$(dirname \"$1\")\" -f /dev/stdin", file,
 				  arena_strdup(&firewall->arena, text)};

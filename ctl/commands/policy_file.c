@@ -108,6 +108,7 @@ bool bundle_read_alone(struct arena *arena, const char *file, struct policy_bund
 	if (strcmp(file, "-") == 0 || file_read(file, POLICY_MAX_BYTES, &text, &bytes) < 0 ||
 	    memmem(text, bytes, "include", strlen("include")))
 		return false;
+	text_end_lines(text, bytes);
 	*bundle = bundle_of_text(arena, file, arena_copy(arena, text, bytes));
 	return !check_utf8(file) && !check_utf8(text) && strlen(text) == bytes;
 }

@@ -466,6 +466,7 @@ static void test_untidy_input(void)
 		CHECK(shows("vport apply --dry-run " LIST_FILE, "+ vm7"));
 		CHECK(writes(LIST_FILE, "default drop # all\rfrom"));
 		CHECK(fails("policy check " LIST_FILE, 2, "list:2:"));
+		CHECK(fails("policy apply " LIST_FILE, 2, "list:2:"));
 		CHECK(writes(LIST_FILE, "\r\n"));
 		CHECK(fails("vport apply --prune " LIST_FILE, 2, "the file is empty"));
 	}

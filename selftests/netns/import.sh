@@ -89,7 +89,10 @@ table inet filter {
     }
 }
 EOF
-nft_text() { in_original nft -f "$RULES" && import nft --vport '*' "$RULES"; }
+nft_text() {
+    in_original nft -f "$RULES" && sed 's/$/\r/' "$RULES" >"$TMP/from-windows" &&
+        import nft --vport '*' "$TMP/from-windows" && import nft --vport '*' "$RULES"
+}
 it "a policy is made of an nftables ruleset" nft_text
 it "dfw lets in exactly the same packets as nftables" to_it
 it "and their answers pass" answers
