@@ -180,7 +180,7 @@ creates() {
 drifts() {
     runs a vport set web1 --tag app=db --profile default --mode monitor && runs a policy show &&
         sed -e 's/service https/& log/; s,10.20.0.0/16,10.0.0.0/8,' "$TMP/out" >"$TMP/by-hand" &&
-        apply_on a --wait 60 <"$TMP/by-hand" && plans 2 &&
+        apply_on a --wait 60 --force=lost-denial <"$TMP/by-hand" && plans 2 &&
         says '"db" -> "web"' monitor "https log" 10.0.0.0/8 "3 to change" &&
         tofu apply -auto-approve && plans 0 && runs a vport show web1 &&
         not grep -q monitor "$TMP/out"

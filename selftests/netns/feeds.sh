@@ -62,8 +62,9 @@ it "a feed waits until it is due, and --any-size applies a sharp change" when_du
 
 apart() {
     echo "$1" >same
-    does block "$1" && does feed add one "$URL/same" --block && does feed del one && stopped &&
-        does feed add one "$URL/same" --block && does feed add two "$URL/same" --block &&
+    does block --replace "$1" && does feed add one "$URL/same" --block && does feed del one &&
+        stopped && does feed add one "$URL/same" --block &&
+        does feed add two "$URL/same" --block &&
         does block --replace 192.0.2.99 && does feed del one && stopped &&
         dfwd_end_on b TERM && dfwd_on b && stopped && does feed del two && passes
 }
@@ -117,7 +118,8 @@ of_group() {
         refuses 1 "covers vport vm1" ctl_on a feed add cloud "$URL/cloud" --group cloud &&
         does feed update cloud &&
         does feed add cloud "$URL/cloud" --group cloud --except "${VM_IP[1]}" && stopped &&
-        apply_on a --wait <<<"default in allow" && refuses 1 group ctl_on a feed update cloud &&
+        apply_on a --wait --force=lost-denial <<<"default in allow" &&
+        refuses 1 group ctl_on a feed update cloud &&
         does feed del cloud && refuses 2 "no feed" ctl_on a feed del cloud
 }
 it "a group follows a filtered feed, which may outlive it" of_group
