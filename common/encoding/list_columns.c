@@ -213,6 +213,13 @@ bool list_column_has_addresses(const char *name)
 	       kind != LIST_COLUMN_LAST;
 }
 
+bool list_column_is_network(const char *name)
+{
+	const struct name_words words = words_of(name);
+
+	return words.network && !words.host;
+}
+
 bool list_column_is_understood(const char *name)
 {
 	const struct name_words words = words_of(name);
@@ -381,12 +388,10 @@ static bool join_by_names(const struct entry *entry)
 static bool may_be_size(const struct entry *entry, const char *name, const json_t *value)
 {
 	const struct cell cell = cell_of(value);
-	struct name_words own;
 
 	if (!cell.text[0] || cell.text[strspn(cell.text, DIGITS)] || streq(cell.text, "1"))
 		return false;
-	own = words_of(entry->name);
-	return list_column_kind(name) == LIST_COLUMN_SIZE || (own.network && !own.host);
+	return list_column_kind(name) == LIST_COLUMN_SIZE || list_column_is_network(entry->name);
 }
 
 /* Checks an entry that has remained a single address. */

@@ -60,6 +60,8 @@ int list_netmask_length(const char *word);
 enum list_column_kind list_column_kind(const char *name);
 /* Whether the name is like that of a column with addresses, or with the starts of ranges. */
 bool list_column_has_addresses(const char *name);
+/* Whether the name is like "network", beside which any number may be the size. */
+bool list_column_is_network(const char *name);
 /* Whether dfw knows each word of the name. */
 bool list_column_is_understood(const char *name);
 

@@ -73,7 +73,8 @@ static void name_columns(struct list_table *table)
 			key = arena_printf(&table->arena, "%zu", i + 1);
 		*list_push(&table->arena, &table->keys) = key;
 		kind = list_column_kind(key);
-		if (kind != LIST_COLUMN_UNKNOWN && kind != LIST_COLUMN_UNRELATED)
+		if (list_column_is_network(key) ||
+		    (kind != LIST_COLUMN_UNKNOWN && kind != LIST_COLUMN_UNRELATED))
 			table->has_widths = true;
 	}
 }
@@ -219,6 +220,17 @@ static int take_joined_row(struct list_table *table, const struct csv_row *cells
 	return 0;
 }
 
+/* Whether the cell surely has nothing to do with the entry. Blanks are for the longer way. */
+static bool is_mere_remark(const char *cell, const char *entry)
+{
+	if (isspace((unsigned char)*cell) || list_resembles_address(cell))
+		return false;
+	if (!*cell || cell[strspn(cell, "/0123456789 \t\r\n")])
+		return true;
+	return !strpbrk(cell, "/ \t\r\n") && !strpbrk(entry, " \t\r\n") &&
+	       !list_may_be_length(entry, cell);
+}
+
 /* Returns the row's only chosen cell if no other can widen it, as in most rows of a long list. */
 static const char *lone_entry(const struct list_table *table, const struct csv_row *row)
 {
@@ -227,15 +239,12 @@ static const char *lone_entry(const struct list_table *table, const struct csv_r
 	if (table->has_widths || table->file->where || table->fields.nr > 1 ||
 	    table->fields.items[0].form != LIST_FIELD_PLAIN)
 		return NULL;
-	for (size_t i = 0; i < row->cells.nr; i++) {
-		const char *cell = row->cells.items[i];
-
+	for (size_t i = 0; i < row->cells.nr; i++)
 		if (table->is_chosen[i])
-			entry = cell;
-		else if (*cell && (!cell[strspn(cell, "/0123456789. \t")] ||
-				   isspace((unsigned char)*cell) || list_resembles_address(cell)))
+			entry = row->cells.items[i];
+	for (size_t i = 0; entry && i < row->cells.nr; i++)
+		if (!table->is_chosen[i] && !is_mere_remark(row->cells.items[i], entry))
 			return NULL;
-	}
 	return entry;
 }
 

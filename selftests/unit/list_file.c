@@ -94,6 +94,8 @@ static const char *const refused[] = {
 	"start,count\n198.51.100.0,256",
 	"ip,peer\n192.0.2.1,::1",
 	"ip,note\n192.0.2.1",
+	"ip,n\n198.51.100.0,24",
+	"network,n\n198.51.100.0,256",
 	"ip,note\n192.0.2.1,caf\xe9",
 	"ip,note\n192.0.2.1,\"open\n192.0.2.2,x",
 	"\n198.51.100.0;scans;255.255.255.0",
