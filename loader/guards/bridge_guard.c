@@ -32,9 +32,10 @@
 #define LOOK_NS	  1000000000ULL	 /* interval for checking the rules, which other tools may flush */
 #define ANSWER_NS 10000000000ULL /* how long a command waits for Open vSwitch */
 #define RETRY_NS  60000000000ULL /* retry interval while nft is not installed */
-/* An update for named devices is followed by a pause of this many times its duration. Their new
- * devices are blocked meanwhile by early_block.h. */
-#define NAMING_PAUSE	8
+/* Updates for named devices get one part of dfwd's time in NAMING_SHARE, with a burst of a second.
+ * While they wait, early_block.h blocks the new devices. */
+#define NAMING_SHARE	8
+#define NAMING_BURST_NS (NAMING_SHARE * SECOND_NS)
 #define NAMING_RETRY_NS 10000000000ULL
 #define KEY_BYTES	(sizeof(CONFIG_ROUTED) + DEVICE_NAME_LEN)
 
@@ -593,9 +594,7 @@ void bridge_guard_save(struct bridge_guard *guard)
 		update_host_tables(guard);
 }
 
-/* Follows the changes of vports and devices with the guard of named devices. Its cost grows with
- * their number, so many changes share one update. */
-static void follow_names(struct bridge_guard *guard)
+void bridge_guard_follow_names(struct bridge_guard *guard)
 {
 	const bool has_own_updates = !json_object_size(guard->scan.guards);
 	const uint64_t begin_ns = monotonic_ns();
@@ -603,7 +602,7 @@ static void follow_names(struct bridge_guard *guard)
 		guard->naming.is_due && has_own_updates && guard_scan_has_guards(&guard->scan);
 	uint64_t end_ns;
 
-	if (begin_ns < guard->naming.next_ns)
+	if (guard->naming.bucket_ns > begin_ns + NAMING_BURST_NS)
 		return;
 	guard->naming.is_due = false;
 	if (guard->naming.changes != guard->vports->changes + 1)
@@ -612,9 +611,10 @@ static void follow_names(struct bridge_guard *guard)
 		return;
 	update_guards(guard);
 	end_ns = monotonic_ns();
-	guard->naming.next_ns = end_ns + NAMING_PAUSE * (end_ns - begin_ns);
+	guard->naming.bucket_ns =
+		MAX(guard->naming.bucket_ns, end_ns) + NAMING_SHARE * (end_ns - begin_ns);
 	if (guard->failed && has_own_updates)
-		guard->naming.next_ns = end_ns + NAMING_RETRY_NS;
+		guard->naming.bucket_ns = end_ns + NAMING_BURST_NS + NAMING_RETRY_NS;
 }
 
 void bridge_guard_attached(const struct bridge_guard *guard, const struct link_event *link)
@@ -666,7 +666,7 @@ void bridge_guard_tick(struct bridge_guard *guard)
 	}
 	if (update)
 		update_guards(guard);
-	follow_names(guard);
+	bridge_guard_follow_names(guard);
 	update = host_devices_tick(guard->host.devices, dirty);
 	if (guard->tables[HOST_TABLE].text && host_tables_outdated(&guard->host))
 		update = true;

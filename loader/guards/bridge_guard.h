@@ -28,9 +28,9 @@ struct bridge_guard {
 	json_t *guarded;
 	struct named_guard named;
 	struct {
-		uint64_t changes; /* of the vports, plus 1, when `named` was made */
-		bool is_due;	  /* devices have changed since */
-		uint64_t next_ns; /* the earliest time for the next update */
+		uint64_t changes;   /* of the vports, plus 1, when `named` was made */
+		bool is_due;	    /* devices have changed since */
+		uint64_t bucket_ns; /* a token bucket of the time for updates */
 	} naming;
 	bool is_offline;	/* dfwd does not run, so the vports are known only from state.db */
 	struct guard_scan scan; /* the latest device scan */
@@ -73,6 +73,9 @@ void bridge_guard_update_host(struct bridge_guard *guard);
 /* Gives the tables and the boot script the changes that still wait for a tick. Call it before dfwd
  * leaves. Errors are logged. */
 void bridge_guard_save(struct bridge_guard *guard);
+/* Follows the changes of vports and devices with the guard of named devices. Its cost grows with
+ * their number, so a long series of changes shares updates, which the tick then makes. */
+void bridge_guard_follow_names(struct bridge_guard *guard);
 /* Lets a guest's device pass that a vport has just begun to filter, if that needs no scan. */
 void bridge_guard_attached(const struct bridge_guard *guard, const struct link_event *link);
 /* Blocks a guarded device before its vport lets go of it. The next tick undoes that if the vport

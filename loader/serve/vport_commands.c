@@ -258,6 +258,8 @@ static int add_vport(struct edit *edit)
 	 * without a vport, or they could drop its first packet. */
 	if (vport->ifindex && spec_follower(vport->spec))
 		bridge_guard_refresh(&d->bridge_guard);
+	if (!spec_follower(vport->spec))
+		bridge_guard_follow_names(&d->bridge_guard);
 	answer_with_vport(edit, vport);
 	return 0;
 }

@@ -45,8 +45,8 @@ deleted() {
 }
 must "the guard ends with the vport" deleted
 by_mac() {
-    ctl vport add vm2 --mac "${VM_MAC[2]}" >/dev/null && until_true 20 guards 'vnet*' &&
-        dfwd_end KILL && rename tap2 vnet7 && silent_vm 2 && speaks 3 && dfwd_start
+    ctl vport add vm2 --mac "${VM_MAC[2]}" >/dev/null && dfwd_end KILL &&
+        rename tap2 vnet7 && silent_vm 2 && speaks 3 && dfwd_start
 }
 must "a vport that has only a MAC guards the names of libvirt" by_mac
 it "...and dfwd opens such a device if it needs no vport" speaks 2
