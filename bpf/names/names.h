@@ -31,6 +31,8 @@
  *     sweep that found a live flow to it.
  *   - A packet is decided by the first rule that accepts its address or one of its names. Only a
  *     rule with names accepts a name.
+ *   - An answer counts only in its address space. The key of an address or a referral has the
+ *     vport's first VLAN of that space.
  *   - A public name opens a private address only under a rule with `private-addresses`.
  */
 
@@ -310,6 +312,20 @@ DFW_STEP int name_weigh(const struct packet *p, const struct dfw_vport_config *c
 
 /* ---- The entries ----------------------------------------------------------------------------- */
 
+/* Returns the vport's first VLAN in the packet's address space; 0 is the very first. */
+static __always_inline __u16 names_vlan(const struct packet *p,
+					const struct dfw_vport_spaces *spaces)
+{
+	const __u64 space = dfw_space_of(spaces, p->key.vlan);
+
+	if (space == (spaces->other ?: DFW_SPACE_DEFAULT))
+		return 0;
+	for (int i = 0; i < DFW_VPORT_NETWORKS; i++)
+		if (spaces->of_vlans[i] == space)
+			return spaces->vlans[i];
+	return 0;
+}
+
 /* Copies the note about a name or an address to name->entry, and extends the stored note's life to
  * name->until_ns. If there is no live one, initialises name->entry as a blank one and returns
  * false. */
@@ -325,6 +341,8 @@ DFW_STEP bool known_load(const struct packet *p, const struct dfw_addr *about, _
 	name->entry.key.local = (struct dfw_addr){};
 	name->entry.key.remote = *about;
 	key_end(&name->entry.key, port, number, DFW_KEY_EXPECTED, DFW_NAME_PROTOCOL);
+	if (unlikely(config->spaces.vlans[0]) && dfw_key_is_resolved(&name->entry.key))
+		name->entry.key.vlan |= names_vlan(p, &config->spaces);
 	note = note_find(p->slot, &name->entry.key);
 	if (note && !note_expired(config, note, p->now_ns)) {
 		note_prolong(config, &name->entry.key, note, name->until_ns);
@@ -640,11 +658,13 @@ DFW_STEP int name_sweep_flow(const struct packet *p, const struct dfw_flow *flow
 	return name_use_slots(p, name, &name->swept.key.remote);
 }
 
-/* Copies the key of an element to name->swept. Call it with preemption disabled. */
-static __always_inline void name_sweep_key(const struct packet *p, const struct dfw_flow_key *key)
+/* Copies the key of an element to name->swept, and its VLAN to the packet. Call it with preemption
+ * disabled. */
+static __always_inline void name_sweep_key(struct packet *p, const struct dfw_flow_key *key)
 {
 	struct host_name *name = host_name_of(p);
 
+	p->key.vlan = key->vlan & ~(DFW_KEY_EXPECTED | DFW_KEY_REOPENING);
 	if (name)
 		name->swept.key = *key;
 }

@@ -56,6 +56,7 @@ static void join_name(const struct name_notes *notes, struct dfw_flow_key key,
 	uint64_t bytes = 1;
 
 	key.remote = resolved->known[0];
+	key.vlan = DFW_KEY_EXPECTED;
 	for (uint32_t part = 0; part * DFW_NAME_PART < bytes; part++) {
 		const struct dfw_note *note;
 
@@ -78,6 +79,7 @@ static void find_route(const struct name_notes *notes, struct dfw_flow_key key,
 	const struct dfw_note *note;
 
 	key.remote = resolved->known[0];
+	key.vlan = DFW_KEY_EXPECTED;
 	key.remote_port = DFW_NAME_ROUTE;
 	note = find_note(notes, &key);
 	if (!note) {

@@ -586,11 +586,11 @@ int dry_run_resolved(const struct dry_run *dry, struct resolved_list *list)
 
 /* Stores a note about a DNS name, see <dfw/name.h>. It is not counted, and in no queue. */
 static int put_name_note(const struct dry_run *dry, const struct dfw_addr *about, uint32_t number,
-			 struct dfw_note *note)
+			 uint16_t vlan, struct dfw_note *note)
 {
 	const struct dfw_flow_key key = {.remote = *about,
 					 .remote_port = (uint16_t)number,
-					 .vlan = DFW_KEY_EXPECTED,
+					 .vlan = DFW_KEY_EXPECTED | vlan,
 					 .protocol = DFW_NAME_PROTOCOL};
 
 	note->lock = dfw_lock_fingerprint(dfw_flow_hash(dry->object->secret_words.flows, &key));
@@ -607,14 +607,17 @@ int dry_run_learn(struct dry_run *dry, const char *name, const struct dfw_addr *
 	const struct dfw_addr whole = policy_name_address(name, false);
 	struct dfw_note note = {.resolved = {.asked = whole, .tables = DFW_NO_TABLES}};
 	uint32_t bytes = 1;
-	int r = put_name_note(dry, address, 0, &note);
+	const uint16_t *vlans = dry->vport->config.spaces.vlans;
+	int r = put_name_note(dry, address, 0, 0, &note);
 
+	for (int i = 0; r == 0 && i < DFW_VPORT_NETWORKS && vlans[i]; i++)
+		r = put_name_note(dry, address, 0, vlans[i], &note);
 	for (; *name && bytes < DFW_NAME_MAX; name++)
 		text[bytes++] = (uint8_t)tolower((unsigned char)*name);
 	for (uint32_t part = 0; r == 0 && part * DFW_NAME_PART < bytes; part++) {
 		note = (struct dfw_note){.text.bytes = bytes};
 		memcpy(note.text.part, text + part * DFW_NAME_PART, DFW_NAME_PART);
-		r = put_name_note(dry, &whole, DFW_NAME_TEXT + part, &note);
+		r = put_name_note(dry, &whole, DFW_NAME_TEXT + part, 0, &note);
 	}
 	return r;
 }

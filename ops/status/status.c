@@ -18,7 +18,6 @@ static void find_rule_gaps(const char *name, const struct dfw_vport_config *conf
 			   struct arena *arena, struct rule_gap_list *gaps)
 {
 	char prefix[PREFIX_TEXT_LEN];
-	bool several_spaces = false;
 
 	/* A prefix that overlaps another vport's is in no group. That is harmless with IP
 	 * anti-spoofing, which limits the VM to its learned addresses, since the rules know
@@ -36,15 +35,6 @@ static void find_rule_gaps(const char *name, const struct dfw_vport_config *conf
 								   config->address_bits[i],
 								   prefix)),
 			};
-	for (size_t i = 0; i < ARRAY_SIZE(config->spaces.vlans); i++)
-		several_spaces |= dfw_space_of(&config->spaces, config->spaces.vlans[i]) !=
-				  dfw_space_of(&config->spaces, 0);
-	if (several_spaces && config->flags & DFW_VPORT_NAMES)
-		*list_push(arena, gaps) = (struct rule_gap){
-			.vport = name,
-			.text = "a DNS answer in one of its address spaces "
-				"counts for its rules with host names in all",
-		};
 }
 
 /* The status that count_device() fills. */

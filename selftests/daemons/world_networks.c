@@ -40,6 +40,41 @@ static bool tenants_are_apart(void)
 	return !reaches(PEER, 2, 80) && reaches(PEER, 2, 7000);
 }
 
+/* Sends a datagram between the VM 10.77.0.5 behind tap3 and its peer, on a VLAN. */
+static bool gate_passes(struct conversation *c, bool to_vm, uint16_t vlan, const uint8_t *data,
+			size_t bytes)
+{
+	struct frame f = conversation_frame(c, to_vm, IPPROTO_UDP);
+
+	frame_udp(&f, to_vm ? c->peer_port : c->vm_port, to_vm ? c->vm_port : c->peer_port, bytes);
+	memcpy(f.bytes + f.len - bytes, data, bytes);
+	frame_done(&f);
+	frame_tag(&f, 0x8100, vlan);
+	return device_passes(host->taps[3], to_vm, &f);
+}
+
+/* The VM looks up example.org, and gets 10.77.0.80. */
+static bool gate_resolves(uint16_t vlan)
+{
+	uint8_t message[] = "\x12\x34\x01\0\0\x01\0\0\0\0\0\0\007example\003org\0\0\x01\0\x01"
+			    "\xc0\x0c\0\x01\0\x01\0\0\0\x3c\0\x04\x0a\x4d\0\x50";
+	struct conversation c = {.vm = 5, .peer = 53, .peer_port = 53};
+	const size_t answer_bytes = sizeof(message) - 1;
+
+	if (!gate_passes(&c, false, vlan, message, answer_bytes - 16))
+		return false;
+	message[2] |= 0x80;
+	message[7] = 1;
+	return gate_passes(&c, true, vlan, message, answer_bytes);
+}
+
+static bool gate_reaches_named(uint16_t vlan)
+{
+	struct conversation c = {.vm = 5, .peer = 80, .peer_port = 7};
+
+	return gate_passes(&c, false, vlan, (const uint8_t *)"x", 1);
+}
+
 static void test_tools(void)
 {
 	TEST("an address has the rights of its own network's vport")
@@ -83,7 +118,7 @@ static void test_tools(void)
 		      does("vport set vm1 --network acme"));
 		CHECK(does("vport set vm1 --share=") && does("vport set web --share="));
 	}
-	TEST("status names a prefix that denials by group miss, and a trunk that mixes host names")
+	TEST("status names a prefix that denials by group miss")
 	{
 		on(0);
 		CHECK(does("vport add gate --dev tap3 --mac 02:00:00:00:77:05 --ip 10.77.0.0/24 "
@@ -93,10 +128,19 @@ static void test_tools(void)
 		CHECK(shows("status", "gate*overlaps its prefix 10.77.0.0/24"));
 		CHECK(does("vport set gate --ip 10.78.0.0/24 --network acme --network 20=beta"));
 		CHECK(shows("-j status", "{'rule_gaps':[]}"));
-		CHECK(does("rule add named: allow out to fqdn example.org --wait 30"));
-		CHECK(shows("status", "gate*host names"));
-		CHECK(does("vport set gate --network acme --network 20=acme/back"));
-		CHECK(shows("-j status", "{'rule_gaps':[]}"));
+	}
+	TEST("a DNS answer opens its address only on the VLANs of its address space")
+	{
+		CHECK(does("rule add dns: allow out to 10.77.0.53 service udp 53 --wait 30"));
+		CHECK(does("rule add named: allow out to fqdn example.org service udp 7 "
+			   "private-addresses --wait 30"));
+		CHECK(does("rule add unnamed: drop out service udp 7 --wait 30"));
+		CHECK(does("vport set gate --ip 10.77.0.5 --vlan 10,20,30 --network acme "
+			   "--network 20=beta --network 30=beta/back"));
+		CHECK(soon_shows("vport show gate", "enforcing"));
+		CHECK(!gate_reaches_named(20) && gate_resolves(30));
+		CHECK(gate_reaches_named(20) && gate_reaches_named(30) && !gate_reaches_named(10));
+		CHECK(gate_resolves(10) && gate_reaches_named(10));
 		CHECK(does("vport del gate") &&
 		      does("policy apply --wait 30 " ANYWAY " " POLICY_FILE));
 	}
