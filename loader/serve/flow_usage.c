@@ -24,6 +24,7 @@ struct flow_usage flow_usage_of(const struct vport *vport, const struct dfw_vpor
 		.live_flows = live_count(state),
 		.max_flows = vport->config.profile.max_flows,
 		.answers_lost_ago_s = seconds_ago(evictions_answer_lost_ns(vport), recent_s),
+		.inspector_busy_ago_s = seconds_ago(busy_drops_last_ns(vport->slot), recent_s),
 		.no_memory_ago_s = seconds_ago(state->no_memory_ns, recent_s),
 	};
 

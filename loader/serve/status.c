@@ -47,6 +47,7 @@ static void add_flow_usage(const struct vport *vport, const struct dfw_vport_sta
 	if (dfw_vport_monitors(&vport->config, monotonic_ns())) /* the packets have passed */
 		usage.no_room_ago_s = usage.no_memory_ago_s = (struct optional_i64){};
 	if (usage.no_room_ago_s.set || usage.no_memory_ago_s.set || usage.answers_lost_ago_s.set ||
+	    usage.inspector_busy_ago_s.set ||
 	    dfw_flows_near_limit(usage.live_flows, usage.max_flows))
 		*list_push(arena, &status->crowded) = usage;
 	if (!usage.live_flows)

@@ -75,6 +75,12 @@ extern const struct listener listener_evictions;
 /* Returns when such an answer was last dropped at the vport, by CLOCK_MONOTONIC, or 0. */
 uint64_t evictions_answer_lost_ns(const struct vport *vport);
 
+/* Notices drops as inspector-busy. It has no context. */
+extern const struct listener listener_busy_drops;
+
+/* Returns when the vport in `slot` last had such a drop, by CLOCK_MONOTONIC, or 0. */
+uint64_t busy_drops_last_ns(uint32_t slot);
+
 /* Logged verdicts that were left out, since they came faster than `log-limit`. */
 uint64_t verdict_log_suppressed(void);
 

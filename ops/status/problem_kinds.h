@@ -81,8 +81,8 @@
 	  "write `allow out to ADDRESS service dns` in a tier without applied-to; see Trusted " \
 	  "resolvers in dfw-policy(5)") \
 	X(RULE_GAP, "rule-gap", false, \
-	  "name the addresses in the policy, and remove the prefix or the rules with host names " \
-	  "from the vport; see NETWORKS in dfwctl-vport(8)") \
+	  "name the addresses in the policy, and remove the prefix from the vport; see " \
+	  "NETWORKS in dfwctl-vport(8)") \
 	X(NO_ADDRESS, "no-address", false, \
 	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
 	  "with learn-addresses, it is enough that the VM uses it") \
@@ -107,6 +107,9 @@
 	X(INSPECTOR_DOWN, "inspector-down", true, \
 	  "start dfw-inspector@NAME and the IPS; until then its flows are dropped, or with `fail " \
 	  "open` pass uninspected") \
+	X(INSPECTOR_BUSY, "inspector-busy", false, \
+	  "inspect less of its traffic, or give it an inspector of its own; `dfwctl drops` shows " \
+	  "the packets") \
 	X(INSPECTOR_MIDSTREAM, "inspector-midstream", true, \
 	  "set `stream.midstream: true` in Suricata's configuration, and restart it") \
 	X(MIRROR_DOWN, "mirror-down", false, \

@@ -165,6 +165,10 @@ static void judge_steering(struct findings at, const struct steering_status *one
 
 static void judge_flow_usage(struct findings at, const struct flow_usage *usage)
 {
+	if (usage->inspector_busy_ago_s.set)
+		add_problem(at, PROBLEM_INSPECTOR_BUSY,
+			    "it has recently dropped packets, since its share of an inspector was "
+			    "used up");
 	if (usage->no_memory_ago_s.set)
 		add_problem(at, PROBLEM_FLOW_MEMORY,
 			    "the kernel has recently had no memory for its new flows: "

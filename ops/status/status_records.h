@@ -76,6 +76,8 @@ RECORD_DECLARE(quarantined_vm, QUARANTINED_VM_FIELDS);
 	  .omit_empty = true)                                                                  \
 	F(optional_i64, answers_lost_ago_s, VIEWER,                                            \
 	  "seconds since a recent drop of an answer to an evicted flow", .omit_empty = true)   \
+	F(optional_i64, inspector_busy_ago_s, VIEWER,                                          \
+	  "seconds since a recent drop as inspector-busy", .omit_empty = true)                 \
 	F(optional_i64, no_memory_ago_s, VIEWER, "seconds since a recent drop as flow-memory", \
 	  .omit_empty = true)
 RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);

@@ -113,12 +113,14 @@ long_uploads() {
 }
 it "Suricata keeps no data of a stream that has passed 'first 1M'" long_uploads
 pid_end "$UPLOADER" KILL
+tells_busy() { [[ $(ctl status) == *inspector-busy* ]]; }
 # Three quarters of the quota hold 12,000 of these, and 10,400 if the 200 above were still charged.
 hoards() {
     local busy
     busy=$(dropped vm1 inspector-busy)
     uploads 19000 120000 && keeps 500 1536 && ((UPLOADED > 11000 && UPLOADED < 13000)) &&
-        closed "${VM[1]}" "$WIRE_IP" 7000 && (($(dropped vm1 inspector-busy) > busy)) ||
+        closed "${VM[1]}" "$WIRE_IP" 7000 && (($(dropped vm1 inspector-busy) > busy)) &&
+        until_true 10 tells_busy ||
         because "$(ctl status; ctl stats)"
 }
 it "a VM's open connections take no more of its memory than the quota" hoards
