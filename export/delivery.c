@@ -36,6 +36,7 @@ static void note_outage(struct delivery *delivery, const char *cause, uint64_t q
 static void lose_records(struct delivery *delivery, uint64_t nr, int error)
 {
 	delivery->lost += nr;
+	delivery->untold += nr;
 	note_outage(delivery, strerror(error),
 		    error == EHOSTUNREACH ? QUIET_UNREACHABLE_NS : QUIET_NS);
 	if (delivery->is_stream)
@@ -154,6 +155,7 @@ void delivery_send(struct delivery *delivery, const void *message, size_t bytes,
 	delivery_check(delivery);
 	if (delivery->fd < 0) {
 		delivery->lost += nr_records;
+		delivery->untold += nr_records;
 		return;
 	}
 	sent = send(delivery->fd, message, bytes, MSG_NOSIGNAL);

@@ -17,6 +17,7 @@ struct delivery {
 	uint64_t sent_ns;      /* when the first of them was sent */
 	uint64_t quiet_ns; /* the time without errors that ends the outage; 0: there is no outage */
 	uint64_t lost;	   /* the records lost in this outage */
+	uint64_t untold;   /* the lost records that the monitor has not heard of */
 	uint64_t warned_ns;
 };
 

@@ -11,6 +11,7 @@
 #include "ops/rpc/subscription.h"
 #include "export/events.h"
 #include "libdfw/pins/event_text.h"
+#include "libdfw/control/lost_records.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
 
@@ -35,11 +36,30 @@ static struct {
 	uint64_t warned_ns; /* 0: not yet in this outage */
 } unreached;
 
+static struct {
+	char source[300];
+	uint64_t undelivered; /* records that `status` does not know of yet */
+	uint64_t noted_ns;
+} losses;
+
+/* While a collector is away, each answer loses some. They are noted once a second. */
+static void note_undelivered(uint64_t nr)
+{
+	losses.undelivered += nr;
+	if (!losses.undelivered || monotonic_ns() - losses.noted_ns < SECOND_NS)
+		return;
+	lost_records_note(subscription.instance, losses.source, losses.undelivered,
+			  "their receiver did not take them");
+	losses.undelivered = 0;
+	losses.noted_ns = monotonic_ns();
+}
+
 void export_events_resume(const char *instance, const char *exporter, const char *address)
 {
 	_cleanup_close_ int fd = -1;
 	char file[64];
 
+	snprintf(losses.source, sizeof(losses.source), "exporter %s %s", exporter, address);
 	snprintf(file, sizeof(file), "export-%s-%016" PRIx64, exporter,
 		 hash_bytes(0, address, strlen(address)));
 	fd = open(run_path(instance, file, position.path), O_RDONLY | O_CLOEXEC);
@@ -111,9 +131,13 @@ static void write_events(FILE *out)
 	for (size_t nr = 0; nr < AT_ONCE; nr += received.messages.nr) {
 		if (subscription_receive(&subscription, &arena, nr == 0, &received) < 0)
 			return;
-		if (received.missed)
+		if (received.missed) {
 			log_warning("%" PRIu64 " events were missed: dfwd no longer had them",
 				    received.missed);
+			lost_records_note(
+				subscription.instance, losses.source, received.missed,
+				"it was stopped or too slow, and dfwd no longer had them");
+		}
 		if (received.messages.nr == 0)
 			return;
 		list_for_each (message, &received.messages)
@@ -126,8 +150,8 @@ int export_events_answer(const char *instance, const char *rest, char **text, si
 {
 	FILE *out = must_have(open_memstream(text, bytes));
 
-	(void)rest;
 	subscription.instance = instance;
+	note_undelivered(strtoull(rest, NULL, 10));
 	/* The worker asks again when it has sent the last answer's records. Ending before that is
 	 * noted would make the next process repeat them. */
 	save_position();
@@ -145,16 +169,19 @@ const struct monitor_request events_requests[] = {{"events", export_events_answe
 
 /* ---- The worker ------------------------------------------------------------------------------ */
 
-int export_events_take(int monitor, void (*take)(void *data, const struct event_record *event),
-		       void *data)
+int export_events_take(int monitor, uint64_t *undelivered,
+		       void (*take)(void *data, const struct event_record *event), void *data)
 {
 	_cleanup_free_ char *text = NULL;
+	char request[32];
 	size_t bytes;
 	int r;
 
 	/* The worker ends with its monitor, which waits until these events are sent. */
 	signal(SIGTERM, SIG_IGN);
-	r = export_ask(monitor, "events", &text, &bytes);
+	snprintf(request, sizeof(request), "events %" PRIu64, *undelivered);
+	*undelivered = 0;
+	r = export_ask(monitor, request, &text, &bytes);
 	for (char *line = text, *end; r == 0 && (end = strchr(line, '\n')); line = end + 1) {
 		_cleanup_json_ json_t *json = json_loadb(line, (size_t)(end - line), 0, NULL);
 		_cleanup_arena_ struct arena scratch = {};

@@ -12,10 +12,10 @@
 extern const struct monitor_request events_requests[];
 
 /* For the worker: calls `take` for each queued event. Returns after a short wait if there is none.
- * The caller must send their records before it calls again. Returns 0, or a negative errno if the
- * monitor is gone. */
-int export_events_take(int monitor, void (*take)(void *data, const struct event_record *event),
-		       void *data);
+ * The caller must send their records before it calls again. *undelivered counts those that it could
+ * not, and is reset. Returns 0, or a negative errno if the monitor is gone. */
+int export_events_take(int monitor, uint64_t *undelivered,
+		       void (*take)(void *data, const struct event_record *event), void *data);
 /* Reports the error `r` of export_events_take(), and returns it. */
 int export_events_failed(int r);
 

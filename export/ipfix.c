@@ -401,7 +401,7 @@ static int speak_ipfix(const char *address, int fd, int monitor)
 	open_encoder(&ipfix);
 	delivery_connect(&ipfix.delivery);
 	while (r == 0) {
-		r = export_events_take(monitor, ipfix_take, &ipfix);
+		r = export_events_take(monitor, &ipfix.delivery.untold, ipfix_take, &ipfix);
 		send_message(&ipfix);
 		delivery_check(&ipfix.delivery);
 	}

@@ -220,7 +220,7 @@ static int write_lines(struct target *target, int monitor)
 		strcpy(target->host, "-");
 	fcntl(target->delivery.fd, F_SETFL, O_NONBLOCK);
 	while (r == 0) {
-		r = export_events_take(monitor, log_lines_take, target);
+		r = export_events_take(monitor, &target->delivery.untold, log_lines_take, target);
 		delivery_check(&target->delivery);
 	}
 	return export_events_failed(r);
@@ -320,6 +320,7 @@ struct chain_limit {
 };
 
 struct proxmox_log {
+	uint64_t unwritten; /* lines that the monitor has not heard of */
 	int monitor;
 	DICT_OF(struct chain_limit) limits; /* by direction and vport */
 };
@@ -395,11 +396,14 @@ static void take_verdict(void *data, const struct event_record *event)
 		dict_clear(&log->limits);
 	snprintf(chain, sizeof(chain), "%d %s", flow.to_vm, flow.vport);
 	limit = dict_ensure(&log->limits, chain, free);
-	if (rate_take(&limit->rate, monotonic_ns(), LINES_PER_SECOND, LINES_BURST) &&
-	    send_line(log->monitor, &flow, limit->left_out) == 0)
-		limit->left_out = 0;
-	else
+	if (!rate_take(&limit->rate, monotonic_ns(), LINES_PER_SECOND, LINES_BURST)) {
 		limit->left_out++;
+	} else if (send_line(log->monitor, &flow, limit->left_out) < 0) {
+		limit->left_out++;
+		log->unwritten++;
+	} else {
+		limit->left_out = 0;
+	}
 }
 
 static int speak_proxmox(const char *address, int fd, int monitor)
@@ -410,7 +414,7 @@ static int speak_proxmox(const char *address, int fd, int monitor)
 	(void)address;
 	close(fd);
 	while (r == 0)
-		r = export_events_take(monitor, take_verdict, &log);
+		r = export_events_take(monitor, &log.unwritten, take_verdict, &log);
 	dict_clear(&log.limits);
 	return export_events_failed(r);
 }

@@ -729,7 +729,6 @@ void daemon_stop(struct dfwd *d)
 	vm_derive_stop(&d->editor);
 	captures_close(&d->captures);
 	rule_stats_close(&d->vports, d->realised.policy);
-	flow_rounds_close();
 	service_flows_close();
 	trace_close();
 	events_close(&d->events);

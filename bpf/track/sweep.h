@@ -2,6 +2,8 @@
 #ifndef DFW_BPF_SWEEP_H
 #define DFW_BPF_SWEEP_H
 
+#include <dfw/sweep.h>
+
 #include "bpf/track/idle.h"
 #include "bpf/track/note.h"
 
@@ -83,10 +85,13 @@ static long sweep_each_flow(void *map __attribute__((unused)), const void *found
 	preemption_disable();
 	sweep_flow(sweep->packet, sweep->config, &key, flow);
 	preemption_enable();
-	return 0;
+	/* More ends would overflow the ring of events. dfwd reads it, and sweeps again. */
+	return sweep->packet->scratch.swept >= DFW_SWEEP_BATCH &&
+	       event_heard(DFW_EVENT_FLOW_CLOSED);
 }
 
-/* Removes the vport's flows that are due, and returns their number. */
+/* Removes the vport's flows that are due, and returns their number. With DFW_SWEEP_BATCH or more,
+ * some may be left. */
 static __always_inline __u32 sweep_flows(struct packet *p, const struct dfw_vport_config *config,
 					 __u8 targets)
 {

@@ -4,6 +4,7 @@
 #include <bpf/bpf.h>
 
 #include <dfw/reason.h>
+#include <dfw/sweep.h>
 #include <dfw/tombstone.h>
 
 #include "common/base/hash.h"
@@ -134,21 +135,23 @@ static bool is_crowded(const struct vport *vport, const struct dfw_vport_state *
 	return 4 * live_count(state) >= 3ULL * vport->config.profile.max_flows;
 }
 
-/* A crowded vport gets no pause, unless it has no traffic and so needs no room. */
+/* A crowded vport gets no pause, unless it has no traffic and so needs no room. Returns the number
+ * of removed flows, or a negative errno. */
 static int sweep_flows(const struct sweep *sweep, struct vport *vport,
 		       const struct dfw_vport_state *state)
 {
 	const bool crowded = is_crowded(vport, state);
 
-	if (!crowded && !pause_is_over(sweep, vport, state))
+	if (!sweep->continues && !crowded && !pause_is_over(sweep, vport, state))
 		return 0;
-	if (!needs_sweep(sweep->object, vport, state))
+	if (!sweep->continues && !needs_sweep(sweep->object, vport, state))
 		return 0;
 	return object_sweep(sweep->object, vport->slot,
 			    crowded ? DFW_SWEEP_CROWDED : DFW_SWEEP_EXPIRED);
 }
 
-static void sweep_vport(const struct sweep *sweep, struct vport *vport)
+/* Returns false if expired flows may be left. */
+static bool sweep_vport(const struct sweep *sweep, struct vport *vport)
 {
 	struct dfw_vport_state state;
 	int r = limit_map_sweep(sweep->object, vport);
@@ -160,6 +163,7 @@ static void sweep_vport(const struct sweep *sweep, struct vport *vport)
 		r = sweep_flows(sweep, vport, &state);
 	if (r < 0)
 		log_errno(r, "vport %s: cannot sweep its flows", vport->spec->name);
+	return r < DFW_SWEEP_BATCH;
 }
 
 #define TOMBSTONES_NS (DFW_TOMBSTONE_SECONDS * SECOND_NS / 10)
@@ -187,7 +191,13 @@ void sweep_some(struct sweep *sweep)
 			(sweep->vports->nr ? sweep->vports->nr : 1);
 
 	for (int i = 0; i < MAX_DEBT_VPORTS && sweep->vports->nr && sweep->due_ns <= now; i++) {
-		sweep_vport(sweep, sweep->vports->list[sweep->next++ % sweep->vports->nr]);
+		struct vport *vport = sweep->vports->list[sweep->next++ % sweep->vports->nr];
+
+		sweep->continues = !sweep_vport(sweep, vport);
+		if (sweep->continues) {
+			sweep->next--;
+			break;
+		}
 		sweep->due_ns += each;
 	}
 	if (now - sweep->tombstones_ns >= TOMBSTONES_NS) {

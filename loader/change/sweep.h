@@ -11,6 +11,7 @@ struct sweep {
 	const struct vports *vports;
 
 	size_t next;	 /* the position of the next vport to sweep */
+	bool continues;	 /* that vport's sweep has stopped, so that its events can be read */
 	uint64_t due_ns; /* when the next sweep is due */
 	/* when the map that remembers forcibly ended flows was last swept */
 	uint64_t tombstones_ns;

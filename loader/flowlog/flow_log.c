@@ -13,6 +13,7 @@
 #include "common/base/clock.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "libdfw/control/lost_records.h"
 #include "loader/flowlog/flow_log.h"
 #include "loader/flowlog/query.h"
 
@@ -20,6 +21,7 @@
 #define LONGEST_PAUSE (10 * SECOND_NS) /* the longest pause between two scans */
 #define SPARSE_NS     35000000LL       /* what each vport with few flows adds to that pause */
 #define STEP_NS	      3000000LL	       /* average scanning time per tick of dfwd's loop */
+#define ROUND_STEP_NS 25000000LL       /* a round also makes a record of each flow */
 #define CREDIT_MAX    (50 * STEP_NS)
 #define WRITE_NS      (60 * SECOND_NS)
 #define RETRY_NS      (10 * SECOND_NS) /* after a write that has failed */
@@ -316,14 +318,20 @@ static bool is_enabled(const struct flow_log *log)
 	return log->scan.batch && instance_of(log)->config.history_days;
 }
 
-/* Stops the scans. Flows that begin while the flow log is off are not counted as missed. */
-static void stop_scanning(struct flow_log *log)
+/* Starts the scans anew if the flow log was switched on or off. Flows that begin while it is off
+ * are not counted as missed. */
+static void follow_switch(struct flow_log *log)
 {
-	if (log->scan.until_ns || log->scan.marks)
+	const bool on = is_enabled(log);
+
+	if (on != log->scan.logs) {
 		scan_close(&log->scan);
-	log->scanning = false;
-	log->scan.until_ns = log->scan.done_ns = 0;
-	log->scan.since_ns = monotonic_ns();
+		log->scanning = false;
+		log->scan.until_ns = log->scan.done_ns = 0;
+		log->scan.logs = on;
+	}
+	if (!on)
+		log->scan.since_ns = monotonic_ns();
 }
 
 /* Counts the time while the flow log is switched off, and the lost events while it is on. */
@@ -346,7 +354,8 @@ static void count_missed(struct flow_log *log)
 static void step_scan(struct flow_log *log)
 {
 	const uint64_t began_ns = monotonic_ns();
-	const bool over = scan_step(&log->scan, began_ns + STEP_NS);
+	const bool over =
+		scan_step(&log->scan, began_ns + (log->scan.is_round ? ROUND_STEP_NS : STEP_NS));
 	const uint64_t now = monotonic_ns();
 	const int64_t took_ns = (int64_t)(now - log->scan_ns);
 
@@ -362,7 +371,7 @@ bool flow_log_hurry(struct flow_log *log)
 {
 	bool waits = false;
 
-	if (!log->scanning || log->credit_ns < STEP_NS || !is_enabled(log))
+	if (!log->scanning || log->credit_ns < STEP_NS || !log->scan.logs || !is_enabled(log))
 		return false;
 	for (size_t i = 0; i < MAX_QUERIES; i++)
 		waits |= log->queries[i] && !log->queries[i]->in_job;
@@ -371,20 +380,43 @@ bool flow_log_hurry(struct flow_log *log)
 	return waits;
 }
 
+static bool scan_is_due(const struct flow_log *log)
+{
+	if (flow_round_is_due(log->scan.realised->events, &log->scan.round))
+		return true;
+	if (!log->scan.logs)
+		return false;
+	for (size_t i = 0; i < MAX_QUERIES; i++)
+		if (log->queries[i] && !log->queries[i]->in_job &&
+		    log->queries[i]->asked_ns >= log->scan.until_ns)
+			return true;
+	return monotonic_ns() >= log->scan_ns;
+}
+
+/* Ordinary gaps, as while dfwd is stopped, are left to the queries. */
+static void note_losses(struct flow_log *log)
+{
+	const int64_t lost =
+		log->totals[LOSS_UNSEEN] + log->totals[LOSS_UNWRITTEN] + log->totals[LOSS_FULL];
+
+	if (lost > log->noted_losses)
+		lost_records_note(instance_of(log)->name, "flow history",
+				  (uint64_t)(lost - log->noted_losses),
+				  "`dfwctl flow history` names the gaps");
+	log->noted_losses = lost;
+}
+
 void flow_log_tick(struct flow_log *log)
 {
-	bool asked = false, ready = false;
+	bool ready = false;
 
+	if (!log->scan.batch)
+		return;
 	reap_job(log);
 	count_missed(log);
-	if (!is_enabled(log)) {
-		stop_scanning(log);
-		return;
-	}
-	for (size_t i = 0; i < MAX_QUERIES; i++)
-		asked |= log->queries[i] && !log->queries[i]->in_job &&
-			 log->queries[i]->asked_ns >= log->scan.until_ns;
-	if (!log->scanning && (asked || monotonic_ns() >= log->scan_ns)) {
+	note_losses(log);
+	follow_switch(log);
+	if (!log->scanning && scan_is_due(log)) {
 		/* The events of copies must come before the scan that finds those flows. */
 		events_consume_waiting(log->scan.realised->events);
 		scan_begin(&log->scan);
@@ -394,6 +426,8 @@ void flow_log_tick(struct flow_log *log)
 	log->credit_ns = sooner_of(log->credit_ns + STEP_NS, CREDIT_MAX);
 	if (log->scanning)
 		step_scan(log);
+	if (!log->scan.logs)
+		return;
 	for (size_t i = 0; i < MAX_QUERIES; i++)
 		ready |= query_is_ready(log, log->queries[i]);
 	if (!log->job && (ready || log->scan.batch->aggregates.nr >= EARLY_AGGREGATES ||
@@ -415,6 +449,7 @@ struct flow_log_status flow_log_status(const struct flow_log *log, struct arena 
 		status.error = arena_strdup(arena, trouble);
 	if (access(state_dir_path(instance, FLOW_DB_FILE ".damaged", path), F_OK) == 0)
 		status.damaged = arena_strdup(arena, path);
+	status.lost = lost_records_recent(instance->name, arena);
 	for (int i = 0; i < NR_LOSSES && log->scan.batch; i++)
 		*list_push(arena, &status.losses) = (struct u64_entry){
 			enum_name(&type_flow_log_loss, i),
@@ -532,6 +567,7 @@ static int open_flow_log(void *part)
 	else if (exists)
 		count_loss(log, LOSS_AWAY, (struct loss){1, 0, wall});
 	log->scan.slot = DFW_MAX_VPORTS;
+	log->scan.logs = true;
 	log->write_ns = now + WRITE_NS;
 	log->expire_ns = now + WRITE_NS;
 	return 0;
@@ -571,10 +607,9 @@ static void on_vport_leaves(void *part, const struct vport *vport)
 {
 	struct flow_log *log = part;
 
-	if (!is_enabled(log)) {
-		stop_scanning(log);
+	if (!log->scan.batch)
 		return;
-	}
+	follow_switch(log);
 	scan_leaving_vport(&log->scan, vport);
 	write_soon(log);
 }

@@ -32,6 +32,7 @@ struct flow_log {
 	struct loss unstored[NR_LOSSES];
 	/* losses since dfwd started, without those of the current batch */
 	int64_t totals[NR_LOSSES];
+	int64_t noted_losses;	  /* the lost flows that `status` knows of */
 	struct flow_log_job *job; /* the helper thread's work, or NULL */
 	struct flow_log_query *queries[MAX_QUERIES];
 	char trouble[256]; /* why the last write has failed, or "" */

@@ -17,9 +17,10 @@
 #include "loader/kernel/maps.h"
 #include "common/base/log.h"
 #include "loader/flowlog/scan.h"
+#include "loader/state/listener.h"
 
-/* The most batches of flows that are read when a vport is removed. Further flows count as
- * missed. */
+/* The most batches of flows that are read when a vport is removed, unless exporters need them.
+ * Further flows count as missed. */
 #define LAST_PARTS     128
 #define MAX_NAME_PARTS 8192
 
@@ -43,8 +44,13 @@ struct scanned_vport {
 	struct aggregate *nameless;
 };
 
+/* What the listeners hear of a vport's flows. */
+enum telling { TELLS_NOTHING, TELLS_ROUND, TELLS_LEAVING };
+
 struct vport_scan {
 	struct scan *scan;
+	bool logs; /* the flow log may lack some of the flows */
+	enum telling tells;
 	struct scanned_vport *scanned;
 	uint64_t until_ns, now_ns;
 	int64_t now_s;
@@ -243,6 +249,23 @@ static int see_part(void *data)
 	return 0;
 }
 
+static void tell_part(const struct vport_scan *vport_scan)
+{
+	struct events *events = vport_scan->scan->realised->events;
+	const uint32_t slot = vport_scan->scanned->vport->slot;
+
+	for (uint32_t i = 0; i < vport_scan->walk.nr; i++) {
+		const struct dfw_flow_entry *entry = &vport_scan->walk.entries[i];
+
+		if (dfw_key_is_auxiliary(&entry->key))
+			continue;
+		if (vport_scan->tells == TELLS_ROUND)
+			flow_round_tell(events, &vport_scan->scan->round, slot, entry);
+		else
+			flow_round_tell_leaving(events, slot, entry);
+	}
+}
+
 /* ---- Host names ------------------------------------------------------------------------------ */
 
 struct name_search {
@@ -388,33 +411,47 @@ static int64_t read_new_flows(const struct object *object, struct scanned_vport 
 	return (int64_t)(scanned->begun - before.begun);
 }
 
-/* Begins to scan one vport. Returns NULL if it has no new traffic, or without memory. */
-static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uint64_t until_ns)
+/* Returns the number of flows that have begun since the last scan, or -1 if the flow log needs no
+ * reading of the vport's flows. */
+static int64_t count_new_flows(const struct scan *scan, struct scanned_vport *scanned,
+			       uint64_t until_ns)
 {
-	struct scanned_vport *scanned = scanned_of(scan, slot);
-	struct dfw_vport_state state = {};
-	struct vport_scan *vport_scan;
 	int64_t begun;
 
-	if (!scanned || scanned->vport->spec->arriving || until_ns <= scanned->since_ns)
-		return NULL;
+	if (!scan->logs || scanned->vport->spec->arriving || until_ns <= scanned->since_ns)
+		return -1;
 	begun = read_new_flows(scan->realised->object, scanned);
 	scanned->devices = scanned->vport->devices;
 	scanned->rests = false;
 	if (begun < 0 && !scanned->early && !scanned->nameless && !scanned->has_copies) {
 		scanned->rests = !vport_has_device(scanned->vport);
 		scanned->since_ns = until_ns;
-		return NULL;
+		return -1;
 	}
-	begun = MAX(begun, 0);
+	return MAX(begun, 0);
+}
+
+/* Begins to scan one vport. Returns NULL if nobody needs that, or without memory. */
+static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uint64_t until_ns,
+					   enum telling tells)
+{
+	struct scanned_vport *scanned = scanned_of(scan, slot);
+	const int64_t begun = scanned ? count_new_flows(scan, scanned, until_ns) : -1;
+	struct dfw_vport_state state = {};
+	struct vport_scan *vport_scan;
+
+	if (!scanned || (begun < 0 && tells == TELLS_NOTHING))
+		return NULL;
 	map_get(scanned->vport->state, ONLY_KEY, &state);
 	vport_scan = malloc(sizeof(*vport_scan));
 	if (!vport_scan) {
-		scan->batch->losses[LOSS_UNSEEN] += begun;
+		scan->batch->losses[LOSS_UNSEEN] += MAX(begun, 0);
 		return NULL;
 	}
 	*vport_scan =
 		(struct vport_scan){.scan = scan,
+				    .logs = begun >= 0,
+				    .tells = tells,
 				    .scanned = scanned,
 				    .until_ns = until_ns,
 				    .has_flows = confirmed_count(&state) || half_open_count(&state),
@@ -435,21 +472,21 @@ static bool scan_part(struct vport_scan *vport_scan)
 		r = read_first_part(vport_scan);
 	else
 		r = flow_walk_next(&vport_scan->walk);
-	if (r >= 0 && arena_try(see_part, vport_scan) < 0)
+	if (r >= 0 && vport_scan->tells != TELLS_NOTHING)
+		tell_part(vport_scan);
+	if (r >= 0 && vport_scan->logs && arena_try(see_part, vport_scan) < 0)
 		r = -ENOMEM;
 	if (r < 0)
-		log_errno(r, "vport %s: cannot read its flows for the flow log",
+		log_errno(r, "vport %s: cannot read its flows",
 			  vport_scan->scanned->vport->spec->name);
 	return r > 0;
 }
 
-static void end_vport_scan(struct vport_scan *vport_scan)
+static void end_logging(struct vport_scan *vport_scan)
 {
 	struct scanned_vport *scanned = vport_scan->scanned;
 	const int64_t open = vport_scan->due - vport_scan->counted;
 
-	cleanup_close(&vport_scan->walk.map);
-	flow_walk_end(&vport_scan->walk);
 	if (scanned->nameless && vport_scan->has_names)
 		find_names(vport_scan);
 	logged_flows_end_scan(&scanned->flows);
@@ -467,6 +504,14 @@ static void end_vport_scan(struct vport_scan *vport_scan)
 		vport_scan->scan->batch->losses[LOSS_UNSEEN] +=
 			open - vport_scan->early - scanned->refused;
 	scanned->refused = 0;
+}
+
+static void end_vport_scan(struct vport_scan *vport_scan)
+{
+	cleanup_close(&vport_scan->walk.map);
+	flow_walk_end(&vport_scan->walk);
+	if (vport_scan->logs)
+		end_logging(vport_scan);
 	free(vport_scan);
 }
 
@@ -477,6 +522,9 @@ void scan_begin(struct scan *scan)
 	scan->until_ns = (monotonic_ns() - CLOCK_LAG_NS) / DFW_NS_PER_CS * DFW_NS_PER_CS;
 	scan->slot = 0;
 	scan->nr_sparse = 0;
+	scan->is_round = flow_round_is_due(scan->realised->events, &scan->round);
+	if (scan->is_round)
+		scan->round.begin_ns = monotonic_ns();
 }
 
 /* A vport without a device gets no packet. But a device may come and go between two scans. */
@@ -487,19 +535,25 @@ static bool skips_slot(const struct scan *scan)
 
 	if (!vport || !scanned)
 		return !vport && !scanned;
-	return !scan->vport_scan && scanned->rests && !vport_has_device(vport) &&
+	return !scan->vport_scan && !scan->is_round && scanned->rests && !vport_has_device(vport) &&
 	       scanned->devices == vport->devices && scanned->made_ns == vport->made_ns;
 }
 
 bool scan_step(struct scan *scan, uint64_t end_ns)
 {
+	const enum telling tells = scan->is_round ? TELLS_ROUND : TELLS_NOTHING;
+	struct events *events = scan->realised->events;
+
 	while (scan->slot < DFW_MAX_VPORTS) {
 		if (skips_slot(scan)) {
 			scan->slot++;
 			continue;
 		}
+		if (scan->is_round)
+			flow_round_drain(events, &scan->round);
 		if (!scan->vport_scan)
-			scan->vport_scan = begin_vport_scan(scan, scan->slot, scan->until_ns);
+			scan->vport_scan =
+				begin_vport_scan(scan, scan->slot, scan->until_ns, tells);
 		if (scan->vport_scan && !scan_part(scan->vport_scan))
 			end_vport_scan(TAKE_PTR(scan->vport_scan));
 		if (!scan->vport_scan)
@@ -507,28 +561,38 @@ bool scan_step(struct scan *scan, uint64_t end_ns)
 		if (monotonic_ns() >= end_ns)
 			break;
 	}
-	server_names_close(&scan->realised->events->names);
+	server_names_close(&events->names);
 	if (scan->slot < DFW_MAX_VPORTS)
 		return false;
+	if (scan->is_round)
+		events_round_ends(events);
 	scan->done_ns = scan->until_ns;
 	return true;
 }
 
 static void finish_vport_scan(struct vport_scan *vport_scan)
 {
-	for (int part = 0; vport_scan && part < LAST_PARTS && scan_part(vport_scan); part++)
-		;
-	if (vport_scan)
-		end_vport_scan(vport_scan);
+	if (!vport_scan)
+		return;
+	for (int part = 0; part < LAST_PARTS || vport_scan->tells == TELLS_LEAVING; part++)
+		if (!scan_part(vport_scan))
+			break;
+	end_vport_scan(vport_scan);
 }
 
 void scan_leaving_vport(struct scan *scan, const struct vport *vport)
 {
-	if (scan->vport_scan && scan->vport_scan->scanned->vport == vport)
+	struct events *events = scan->realised->events;
+	const bool is_exported = events->heard & HEARS(DFW_EVENT_FLOW_READ);
+
+	if (scan->vport_scan && scan->vport_scan->scanned->vport == vport) {
+		scan->vport_scan->tells = TELLS_NOTHING;
 		finish_vport_scan(TAKE_PTR(scan->vport_scan));
+	}
 	finish_vport_scan(begin_vport_scan(scan, vport->slot,
-					   (monotonic_ns() / DFW_NS_PER_CS + 1) * DFW_NS_PER_CS));
-	server_names_close(&scan->realised->events->names);
+					   (monotonic_ns() / DFW_NS_PER_CS + 1) * DFW_NS_PER_CS,
+					   is_exported ? TELLS_LEAVING : TELLS_NOTHING));
+	server_names_close(&events->names);
 }
 
 /* ---- Drops ----------------------------------------------------------------------------------- */

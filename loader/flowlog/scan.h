@@ -8,21 +8,27 @@
  * s or more, and scans come much more often. A flow counts in the one scan whose time includes its
  * start. The datapath counts all new flows, so the number of those that no scan has seen is known,
  * also after a restart. A byte counts on the host that has passed it: see logged_flows.h.
+ *
+ * Some scans are also rounds, which feed the exporters: see rounds.h.
  */
 
 #include "libdfw/pins/flow_table.h"
 #include "loader/flowlog/batch.h"
 #include "loader/flowlog/marks.h"
+#include "loader/flowlog/rounds.h"
 
 struct event_view;
 
 struct scan {
 	const struct realised *realised;
 	struct batch *batch;
-	uint64_t since_ns; /* the previous dfwd has counted the flows before this time */
-	uint64_t until_ns; /* this scan counts the flows that began before this time */
-	uint64_t done_ns;  /* `until_ns` of the last scan that is complete, or 0 */
-	uint64_t salt;	   /* for logged_flow_id() */
+	bool logs; /* false: the flow log is off, and all scans are rounds */
+	bool is_round;
+	struct flow_round round; /* the latest */
+	uint64_t since_ns;	 /* the previous dfwd has counted the flows before this time */
+	uint64_t until_ns;	 /* this scan counts the flows that began before this time */
+	uint64_t done_ns;	 /* `until_ns` of the last scan that is complete, or 0 */
+	uint64_t salt;		 /* for logged_flow_id() */
 	struct vport_scan *vport_scan;
 	uint32_t slot;		  /* the current vport's slot; DFW_MAX_VPORTS: the scan is over */
 	uint32_t nr_sparse;	  /* the vports with traffic but few flows that it has read */
@@ -30,6 +36,7 @@ struct scan {
 	struct scanned_vport *vports[DFW_MAX_VPORTS];
 };
 
+/* The scan is a round if one is due. */
 void scan_begin(struct scan *scan);
 /* Continues the scan until `end_ns` (CLOCK_MONOTONIC). Returns whether the scan is complete. */
 bool scan_step(struct scan *scan, uint64_t end_ns);

@@ -11,6 +11,7 @@
 
 #include "libdfw/model/vports/guest_identity.h"
 #include "libdfw/pins/event_text.h"
+#include "libdfw/control/lost_records.h"
 #include "loader/state/events.h"
 #include "loader/state/listener.h"
 #include "loader/kernel/maps.h"
@@ -264,8 +265,17 @@ void events_vport_arrives(struct events *events, const struct vport *vport)
 		at->listener->vport_arrives(at->part, vport);
 }
 
+void events_round_ends(struct events *events)
+{
+	EACH_LISTENER(events, at)
+	if (at->listener->round_ends)
+		at->listener->round_ends(at->part);
+}
+
 void events_vport_leaves(struct events *events, const struct vport *vport)
 {
+	if (events->ring)
+		tell_datapath_heard(events);
 	events_consume_waiting(events);
 	EACH_LISTENER(events, at)
 	if (at->listener->vport_leaves)
@@ -297,6 +307,8 @@ void events_tick(struct events *events)
 		log_warning("%llu events of the datapath were lost: they came faster than they "
 			    "were read",
 			    (unsigned long long)lost);
+		lost_records_note(events->instance->name, "datapath", lost,
+				  "events came faster than dfwd read them");
 		events_publish(events, EVENT_KIND_LOST,
 			       (struct event_record){.lost = lost, .total = losses});
 	}

@@ -64,6 +64,8 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 void events_consume_waiting(struct events *events);
 /* Tells the listeners that the vport has taken over from another host. */
 void events_vport_arrives(struct events *events, const struct vport *vport);
+/* Tells the listeners that a round has read all flows; see loader/flowlog/rounds.h. */
+void events_round_ends(struct events *events);
 /* Delivers waiting events, and tells the listeners that the vport is about to lose its flows. */
 void events_vport_leaves(struct events *events, const struct vport *vport);
 /* Call this once a vport has left the kernel, and before another one gets its slot. Events name
@@ -83,13 +85,5 @@ uint32_t events_rule_id(const struct events *events, const char *name);
 
 /* Publishes one of dfwd's own events, and gives it its kind and its time. */
 void events_publish(struct events *events, enum event_kind kind, struct event_record event);
-
-/* Reads all flows once per `flow-interval`, so that accounting need not wait for their end: as
- * DFW_EVENT_FLOW_READ, and long-lived ones also as DFW_EVENT_FLOW_ACTIVE. Called each second; each
- * call handles some of the flows. Returns whether it has completed a round. */
-bool flow_rounds_tick(struct events *events);
-/* Delivers each flow of the vport as DFW_EVENT_FLOW_LEAVES. */
-void flow_rounds_leave(struct events *events, const struct vport *vport);
-void flow_rounds_close(void);
 
 #endif

@@ -40,7 +40,8 @@ struct listener {
 	/* Called after the last event of a removed vport. Its slot may go to another tenant's next,
 	 * so the listener must forget what it knows by that number. */
 	void (*slot_freed)(void *part, uint32_t slot);
-	void (*tick)(void *part); /* each second */
+	void (*round_ends)(void *part); /* after a round's last DFW_EVENT_FLOW_READ */
+	void (*tick)(void *part);	/* each second */
 	void (*close)(void *part);
 };
 

@@ -10,6 +10,7 @@
 #include <nanomsg/pubsub.h>
 
 #include "libdfw/pins/event_text.h"
+#include "libdfw/control/lost_records.h"
 #include "common/base/clock.h"
 #include "loader/state/events.h"
 #include "loader/exports/export_journal.h"
@@ -142,6 +143,9 @@ static void follow_exporters(const struct instance *instance)
 		save_exports(instance);
 	} else if (state->begin_ns && now_ns - exports.subscribed_ns > EXPORTS_LINGER_NS) {
 		log_notice("no exporter is connected any longer: flows and drops are not exported");
+		lost_records_note(instance->name, "exporters", 0,
+				  "none has been connected for 10 minutes, so dfwd has stopped "
+				  "keeping their records");
 		state->begin_ns = 0;
 		state->sequence++; /* an exporter that returns finds a gap */
 		reported_flows_clear(&state->flows);
@@ -231,10 +235,9 @@ static void export_flow(const struct events *events, const struct event_view *vi
 	export_event(report, &change);
 }
 
-static void export_last_flows(void *events, const struct vport *vport)
+static void end_export_round(void *events __attribute__((unused)))
 {
-	if (exports.state.begin_ns)
-		flow_rounds_leave(events, vport);
+	reported_flows_end_round(&exports.state.flows);
 }
 
 /* ---- The listener ---------------------------------------------------------------------------- */
@@ -284,8 +287,6 @@ static void tick_subscribers(void *part)
 	follow_exporters(events->instance);
 	if (exports.state.kept)
 		kept_events_tick(exports.state.kept);
-	if (flow_rounds_tick(events))
-		reported_flows_end_round(&exports.state.flows);
 	if (exports.state.begin_ns && export_journal_needs_rewrite(&exports.journal))
 		save_exports(events->instance);
 }
@@ -389,7 +390,7 @@ const struct listener listener_subscribers = {
 	.wants = wanted_types,
 	.take = take_all,
 	.take_own = take_own,
-	.vport_leaves = export_last_flows,
+	.round_ends = end_export_round,
 	.tick = tick_subscribers,
 	.close = close_all,
 };

@@ -6,6 +6,7 @@
  * them. */
 
 #include "libdfw/model/field_types.h"
+#include "libdfw/control/lost_records.h"
 #include "ops/flows/flow_log_gaps.h"
 
 /* Seconds since 1970 in C, and RFC 3339 in JSON. The optional one is null for 0. */
@@ -230,10 +231,12 @@ RECORD_DECLARE(flow_log_result, FLOW_LOG_RESULT_FIELDS);
 	  .key = "past_hosts")
 RECORD_DECLARE(past_traffic, PAST_TRAFFIC_FIELDS);
 
-#define FLOW_LOG_STATUS_FIELDS(F)                                                      \
-	F(u32, days, VIEWER, "days for which flows are logged; 0: they are not")       \
-	F(optional_string, error, VIEWER, "why the flow log is not written now")       \
-	F(optional_string, damaged, VIEWER, "a damaged file of it that was put aside") \
+#define FLOW_LOG_STATUS_FIELDS(F)                                                                 \
+	F(u32, days, VIEWER, "days for which flows are logged; 0: they are not")                  \
+	F(optional_string, error, VIEWER, "why the flow log is not written now")                  \
+	F(optional_string, damaged, VIEWER, "a damaged file of it that was put aside")            \
+	F(lost_records_list, lost, VIEWER, "the flow records that were lost within the last day", \
+	  .omit_empty = true)                                                                     \
 	F(u64_map, losses, VIEWER, "its losses since dfwd's start, by reason; see dfwd(8)")
 RECORD_DECLARE(flow_log_status, FLOW_LOG_STATUS_FIELDS);
 

@@ -127,6 +127,9 @@
 	X(FLOW_LOG, "flow-log", false, \
 	  "free up space in /var/lib/dfw, or repair the disk; delete a damaged file that was " \
 	  "set aside. No packet is affected") \
+	X(RECORDS_LOST, "records-lost", false, \
+	  "check the collector and the exporter, and look for a flood with `dfwctl top`; this ends " \
+	  "a day after the last loss. No packet is affected") \
 	X(SECRET, "secret-readable", true, \
 	  "give the file mode 0600; if somebody may have read it, replace the key with " \
 	  "`dfwctl cluster rotate`") \

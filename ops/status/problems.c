@@ -142,6 +142,15 @@ static void judge_api_certificate(struct findings at, int64_t expires)
 			    time_text(expires, text));
 }
 
+static void judge_lost_records(struct findings at, const struct lost_records *lost)
+{
+	const char *count = lost->count ? arena_printf(at.arena, "%" PRIu64 " ", lost->count) : "";
+	char last[32];
+
+	add_problem(at, PROBLEM_RECORDS_LOST, "%s: %sflow records are lost, the last at %s: %s",
+		    lost->source, count, time_text(lost->last, last), lost->why);
+}
+
 static void judge_unsaved(struct findings at, const struct string_list *unsaved)
 {
 	list_for_each (what, unsaved)
@@ -217,6 +226,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(at, PROBLEM_FLOW_LOG,
 			    "its flow log was damaged, and has been recreated; the old one is %s",
 			    flow_log->damaged);
+	list_for_each (lost, &flow_log->lost)
+		judge_lost_records(at, lost);
 	list_for_each (one, &status->open)
 		add_problem(about(at, one->vport), PROBLEM_VPORT_OPEN, "%s", one->why);
 	list_for_each (one, &status->blocked_vports)

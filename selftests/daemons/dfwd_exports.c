@@ -198,6 +198,20 @@ static void test_senders(void)
 		CHECK(has_counts(arrives(fd, connects_and_ends, from_vm, sizeof(from_vm)), 90, 2));
 		export_end();
 	}
+	TEST("records that no collector takes are a problem, also after a restart of dfwd")
+	{
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "exporter ipfix"));
+		export_start("ipfix");
+		PATIENTLY () {
+			connects_and_ends();
+			if (dfwctl("status") >= 0 && strstr(printed, "exporter ipfix"))
+				break;
+		}
+		export_end();
+		CHECK(dfwd_restarts() && dfwctl("status") >= 0);
+		CHECK(or_show(has_words(printed, "records-lost: exporter ipfix*did not take them"),
+			      "status"));
+	}
 	TEST("`watch` names the ends of a flow as its first packet had them")
 	{
 		const pid_t watch = spawn_words("dfwctl", "-j watch --flows", PRINTED_FILE);

@@ -71,6 +71,12 @@ must "the exporter goes on with a new dfwd" without_rounds
 kill_all() { exchange && saying ctl flow kill --vport vm1; }
 killed() { while_stopped kill_all && adds_up; }
 it "the records of flows that are killed together all arrive" killed
+expire() {
+    exchange && apply <<<'profile default { timeout udp-new 1s, timeout udp-replied 1s }
+default allow' && until_true 60 says_no udp ctl flow list -n && apply_open
+}
+expired() { while_stopped expire && adds_up && says_no records-lost ctl doctor; }
+it "so do those of flows that expire together" expired
 leave_and_crash() { exchange && saying ctl vport del vm1 && dfwd_end KILL && daemon_with 3600; }
 leaves() { while_stopped leave_and_crash && adds_up; }
 it "the records of a vport that leaves all arrive, also if dfwd crashes then" leaves

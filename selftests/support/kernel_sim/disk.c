@@ -246,12 +246,12 @@ PATH_CALL(int, lstat64, AND(struct stat64 *to), to)
 PATH_CALL(int, nftw, AND(__nftw_func_t each, int fds, int flags), each, fds, flags)
 PATH_CALL(int, mknod, AND(mode_t mode, dev_t device), mode, device)
 
-/* For the followers' reports. The paths that it finds are those of the machine. */
+/* For the followers' reports, and lost records. The paths that it finds are those of the machine. */
 int glob(const char *pattern, int flags, int (*on_error)(const char *, int), glob_t *found)
 {
 	char buffer[PATH_MAX];
 
-	if (strstr(pattern, "/follow/"))
+	if (strstr(pattern, "/follow/") || strstr(pattern, "/lost-"))
 		pattern = kernel_path(pattern, buffer);
 	return NEXT(glob)(pattern, flags, on_error, found);
 }
