@@ -34,6 +34,7 @@
 
 #include "libdfw/store/state_db.h"
 #include "libdfw/model/state_format.h"
+#include "libdfw/store/migrations/folder.h"
 #include "libdfw/control/request.h"
 #include "loader/daemon.h"
 #include "common/base/file.h"
@@ -396,6 +397,23 @@ int daemon_guard(struct dfwd *d, bool configured)
 	return early_block_begin(&d->early_block, configured);
 }
 
+/* While the kernel has the pins of a release that cannot be taken over, the state stays as that
+ * release can read it. */
+static int open_state(struct instance *instance)
+{
+	int r = 0;
+
+	if (state_format_of(instance->state_dir) < STATE_FORMAT)
+		r = object_check_pins(instance->name);
+	if (r == 0)
+		r = state_migrate(instance->state_dir);
+	if (r == 0)
+		r = state_format_claim(instance->state_dir);
+	if (r < 0)
+		return r;
+	return state_db_open(instance->state_dir, &instance->db);
+}
+
 int daemon_start(struct dfwd *d)
 {
 	int r;
@@ -407,9 +425,7 @@ int daemon_start(struct dfwd *d)
 	r = directory_make(d->instance.state_dir, 0711);
 	if (r < 0)
 		return fail_errno(r, "%s", d->instance.state_dir);
-	r = state_format_claim(d->instance.state_dir);
-	if (r == 0)
-		r = state_db_open(d->instance.state_dir, &d->instance.db);
+	r = open_state(&d->instance);
 	if (r == 0)
 		r = start_kernel(d);
 	if (r == 0)

@@ -14,6 +14,7 @@
 #include "libdfw/control/control.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/state_format.h"
+#include "libdfw/store/migrations/folder.h"
 #include "ops/rpc/instance.h"
 #include "ops/flows/flow_log.h"
 #include "libdfw/store/flow_db.h"
@@ -209,13 +210,14 @@ static int vet_unpacked(const char *path, const struct stat *entry, int kind, st
 static const char *state_fault(const char *state, bool ca_only)
 {
 	_cleanup_identity_ struct identity *identity = NULL;
-	const int format = state_format_of(state);
 	char path[PATH_MAX];
 
 	if (!directory_has(state, STATE_DB_FILE) && !directory_has(state, "policy") &&
 	    !directory_has(state, "cluster"))
 		return "it contains no dfw state";
-	if (format != STATE_FORMAT)
+	if (state_migrate(state) < 0)
+		return failure_text(-EBADMSG);
+	if (state_format_of(state) != STATE_FORMAT)
 		return "it has another state format, and needs the release that made it";
 	if (ca_only && !directory_has(state, "ca/ca.key"))
 		return "it has no CA";
@@ -365,6 +367,13 @@ static enum exit_status merge_with_present(const struct invocation *call, const 
 	int r;
 
 	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
+	/* A restore keeps parts of the present state, so that must have this release's format. Its
+	 * damage is a reason for a restore. */
+	r = state_migrate(live);
+	if (r == 0 && state_format_check(live) == -EPROTO) {
+		log_set_level(LOG_INFO);
+		return command_error("%s", failure_text(-EPROTO));
+	}
 	r = restore_merge(call->instance, live, state, is_forced(call, CHECK_LOCKOUT));
 	log_set_level(LOG_INFO);
 	if (r == 0)
@@ -470,7 +479,6 @@ static enum exit_status run_restore(const struct invocation *call)
 	char folder[] = CONTROL_STATE_DIR "/.restore.XXXXXX", state[PATH_MAX];
 	const bool afterwards = given(call, "--report") || is_forced(call, CHECK_LOST_HOSTS);
 	enum exit_status status;
-	int r;
 
 	if (afterwards && !given_argument(call) && !given(call, "--ca"))
 		return await_recovery(call);
@@ -481,12 +489,6 @@ static enum exit_status run_restore(const struct invocation *call)
 		return command_error(
 			"stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel "
 			"keeps enforcing meanwhile");
-	/* A restore keeps parts of the present state, so that must have this release's format. */
-	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
-	r = state_format_check(state_path(call->instance, NULL, state));
-	log_set_level(LOG_INFO);
-	if (r == -EPROTO)
-		return command_error("%s", failure_text(r));
 	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
 		return failed_at(CONTROL_STATE_DIR, -errno);
 	status = unpack(call, folder, path_in(folder, "state", state));

@@ -66,21 +66,23 @@ int state_format_check(const char *directory)
 	if (format == STATE_FORMAT_UNMARKED)
 		return fail(-EPROTO,
 			    "%s lacks the file " MARK_PREFIX
-			    "%d, so its format is unknown: install the release that wrote it",
+			    "%d, so its format is unknown, unless dfwd migrates it at its start",
 			    directory, STATE_FORMAT);
+	if (format < STATE_FORMAT)
+		return fail(-EPROTO,
+			    "%s has the earlier state format %d: start dfwd, which migrates it",
+			    directory, format);
 	return fail(-EPROTO,
 		    "%s has state format %d, and this release writes format %d: install the "
 		    "release that wrote it",
 		    directory, format, STATE_FORMAT);
 }
 
-int state_format_claim(const char *directory)
+int state_format_record(const char *directory)
 {
 	char mark[PATH_MAX];
-	int r = state_format_check(directory);
+	int r;
 
-	if (r < 0)
-		return r;
 	snprintf(mark, sizeof(mark), "%s/" MARK_PREFIX "%d", directory, STATE_FORMAT);
 	if (access(mark, F_OK) == 0)
 		return 0;
@@ -89,4 +91,13 @@ int state_format_claim(const char *directory)
 	if (r < 0 && access(mark, F_OK) < 0)
 		return fail_errno(r, "%s", mark);
 	return 0;
+}
+
+int state_format_claim(const char *directory)
+{
+	const int r = state_format_check(directory);
+
+	if (r < 0)
+		return r;
+	return state_format_record(directory);
 }

@@ -13,6 +13,8 @@ int state_format_of(const char *directory);
 /* Returns 0 if this build can use the directory. Otherwise fail() names the format and gives
  * advice, with -EPROTO. Changes nothing. */
 int state_format_check(const char *directory);
+/* Marks the directory as one of STATE_FORMAT. Returns 0 or fail(). */
+int state_format_record(const char *directory);
 /* Like state_format_check(), and then records the format. The directory must exist. A daemon calls
  * this before it writes anything else there. */
 int state_format_claim(const char *directory);

@@ -151,11 +151,37 @@ static bool instance_maps_fit(const struct object *object)
 	return true;
 }
 
+static int refuse_layout(const char *instance, const struct dfw_layout *layout)
+{
+	const bool is_too_old = layout->flows < DFW_FLOWS_SINCE;
+	char path[PATH_MAX], why[192];
+
+	snprintf(why, sizeof(why),
+		 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
+		 "cannot read%s",
+		 layout->version, layout->build, layout_version,
+		 is_too_old ? ": reboot, or upgrade to 0.7 first" : "");
+	return refuse_pin(pin_path(instance, "layout", path), why, instance);
+}
+
+int object_check_pins(const char *instance)
+{
+	struct dfw_layout layout;
+	char path[PATH_MAX];
+	int r;
+
+	if (access(pin_path(instance, NULL, path), F_OK) < 0)
+		return 0;
+	r = read_layout(instance, &layout);
+	if (r == 0 && layout.flows != DFW_FLOWS_SINCE)
+		return refuse_layout(instance, &layout);
+	return r;
+}
+
 /* Decides whether to reuse the pinned maps, or to create new ones beside another build's. */
 static int choose_maps(struct object *object, bool (*fits)(const struct object *object))
 {
 	struct dfw_layout layout;
-	char path[PATH_MAX], why[192];
 	int r = read_layout(object->instance, &layout);
 
 	if (r < 0)
@@ -163,17 +189,8 @@ static int choose_maps(struct object *object, bool (*fits)(const struct object *
 	if (layout.version == layout_version && layout.maps == count_maps(object) &&
 	    instance_maps_fit(object) && fits(object))
 		return 0;
-	if (layout.flows != DFW_FLOWS_SINCE) {
-		const bool is_too_old = layout.flows < DFW_FLOWS_SINCE;
-
-		snprintf(why, sizeof(why),
-			 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
-			 "cannot read%s",
-			 layout.version, layout.build, layout_version,
-			 is_too_old ? ": upgrade to 0.7 first" : "");
-		return refuse_pin(pin_path(object->instance, "layout", path), why,
-				  object->instance);
-	}
+	if (layout.flows != DFW_FLOWS_SINCE)
+		return refuse_layout(object->instance, &layout);
 	log_notice("the pins are of layout version %u (dfwd %.44s), ours is %u: vports and flows "
 		   "are taken over into new maps; the previous ones decide until that is done",
 		   layout.version, layout.build, layout_version);

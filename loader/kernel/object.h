@@ -131,6 +131,8 @@ int log_from_library(const char *prefix, const char *format, va_list arguments);
 
 /* Returns 0, or -ENODEV (logged) if no bpffs is mounted. */
 int object_check_bpffs(void);
+/* Returns -ESTALE by fail() if the instance has pins that this build cannot take over. */
+int object_check_pins(const char *instance);
 
 enum pins_access {
 	PINS_LOCK,   /* take the lock of the pins, and fail if another process holds it */

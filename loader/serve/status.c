@@ -2,6 +2,7 @@
 /* Serves dfwd's part of `dfwctl status` and `doctor`: its state, its problems, and differences
  * between the kernel's tables and the policy (drift). */
 #include "libdfw/pins/flow_table.h"
+#include "libdfw/store/migrations/folder.h"
 #include "libdfw/control/request.h"
 #include "ops/status/followers.h"
 #include "ops/status/problems.h"
@@ -275,6 +276,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),
+		.lost_cluster = state_has_lost_cluster(d->instance.state_dir),
 		.offload_unchecked = d->object.offload_unchecked,
 		.flow_log = flow_log_status(&d->flow_log, arena),
 		.free_bytes = SOME_I64(file_system_free(d->instance.state_dir)),

@@ -10,6 +10,7 @@
 #include "common/base/addr.h"
 #include "loader/state/config.h"
 #include "libdfw/model/vports/tag_syntax.h"
+#include "libdfw/store/migrations/folder.h"
 #include "common/base/file.h"
 #include "common/base/text_file.h"
 #include "common/base/json.h"
@@ -264,6 +265,10 @@ static int read_setting(struct config_reader *reader, char *line)
 	value = skip_blanks(equals + 1);
 	cut_blanks(line);
 	setting = find_setting(reader, line);
+	if (!setting && setting_is_obsolete(line)) {
+		log_notice("%s: `%s` has no effect any more: remove it", reader->path, line);
+		return 0;
+	}
 	if (!setting)
 		return config_error(reader, line, "there is no setting \"%s\" in %s", line,
 				    section_settings[reader->section]);

@@ -33,6 +33,9 @@
 	  "check the host's disk and load, and run `systemctl restart dfwsyncd`") \
 	X(NOT_JOINED, "not-joined", true, \
 	  "fix the cause; after a change of address, run `dfwctl cluster address ADDRESS`") \
+	X(CLUSTER_LOST, "cluster-lost", true, \
+	  "run `dfwctl cluster init` on one host, and `cluster invite` and `cluster join` for " \
+	  "the others; or remove before-migration/ from the state folder") \
 	X(VPORT_OPEN, "vport-open", true, \
 	  "remove the cause: see OPEN VPORTS in dfwctl-vport(8)") \
 	X(VPORT_BLOCKED, "vport-blocked", false, \
@@ -128,8 +131,8 @@
 	  "free up space in /var/lib/dfw, or repair the disk; delete a damaged file that was " \
 	  "set aside. No packet is affected") \
 	X(RECORDS_LOST, "records-lost", false, \
-	  "check the collector and the exporter, and look for a flood with `dfwctl top`; this ends " \
-	  "a day after the last loss. No packet is affected") \
+	  "check the collector and the exporter, and look for a flood with `dfwctl top`; this " \
+	  "ends a day after the last loss. No packet is affected") \
 	X(SECRET, "secret-readable", true, \
 	  "give the file mode 0600; if somebody may have read it, replace the key with " \
 	  "`dfwctl cluster rotate`") \

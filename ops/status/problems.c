@@ -215,6 +215,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(at, PROBLEM_PART_CLOSED,
 			    "the part of tier %s does not build, so its vports are closed: %s",
 			    part->key, part->value);
+	if (dfwd->lost_cluster)
+		add_problem(at, PROBLEM_CLUSTER_LOST,
+			    "it is on its own, since this release cannot use its cluster's keys");
 	if (dfwd->offload_unchecked)
 		add_problem(at, PROBLEM_OFFLOAD_UNCHECKED,
 			    "its kernel hides offload metadata, so a guest can evade some rules");

@@ -179,6 +179,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	F(string_list, unsaved_parts, VIEWER, "what the disk lacks", .omit_empty = true)           \
 	F(string_map, closed_tiers, VIEWER,                                                        \
 	  "by name: why a tenant's tier drops everything at its vports", .omit_empty = true)       \
+	F(boolean, lost_cluster, VIEWER, "true: an upgrade has taken the host out of its cluster", \
+	  .omit_empty = true)                                                                      \
 	F(boolean, offload_unchecked, VIEWER,                                                      \
 	  "true: the kernel hides the offload metadata of frames")                                 \
 	F(steering_status_list, steering, VIEWER, "the policy's mirrors and inspectors",           \

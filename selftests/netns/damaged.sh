@@ -158,8 +158,7 @@ other_format() {
     reboot && mv "$STATE"/format-* "$STATE/format-$1" &&
         start_fails "state format $1" "all others are blocked" && are_shut 1 3
 }
-it "the state of an earlier format is refused, too" other_format 2
-it "so is that of a later format" other_format 99
+it "the state of a later format is refused, too" other_format 99
 old_pins() {
     local layout
     reboot && dfwd_start -c "$CONFIG" && dfwd_end TERM || return 1

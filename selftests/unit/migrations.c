@@ -163,6 +163,46 @@ static void test_release(void)
 	}
 }
 
+/* Returns whether a policy's text of an early release becomes `wanted`. */
+static bool text_becomes(const char *text, const char *wanted)
+{
+	struct db_format first = state_db_format;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+	int64_t found;
+
+	first.migrations = NULL;
+	db_remove(path_in(folder, "texts.db", path));
+	CHECK_EQ(db_open(path, &first, &db), 0);
+	db_run(db,
+	       "INSERT INTO policy_texts VALUES (1, 0, json_array(json_object('name', 'p', 'text', "
+	       "?)))",
+	       DB_TEXT(text));
+	db_close(&db);
+	return db_open(path, &state_db_format, &db) == 0 &&
+	       db_get_int(db, &found, "SELECT 1 FROM policy_texts WHERE files ->> '$[0].text' = ?",
+			  DB_TEXT(wanted)) == 0;
+}
+
+static void test_obsolete_limit(void)
+{
+	static const char others[] = "group flow-table { } # , flow-table 1\n"
+				     "allow from flow-table comment \"\\\", flow-table 2\"\n";
+
+	TEST("saved policies lose the limit flow-table, and nothing else")
+	{
+		CHECK(text_becomes("profile p { flow-table 64 }", "profile p { }"));
+		CHECK(text_becomes("profile p { flow-table 64, strict }", "profile p { strict }"));
+		CHECK(text_becomes("profile p { strict, flow-table 64 }", "profile p { strict  }"));
+		CHECK(text_becomes("profile p {\n strict # a\n flow-table 64 # b\n}",
+				   "profile p {\n strict # a\n # b\n}"));
+		CHECK(text_becomes(
+			"{\"profiles\": [{\"limits\": {\"flow-table\": 64}}]}",
+			"{\n  \"profiles\": [\n    {\n      \"limits\": {}\n    }\n  ]\n}\n"));
+		CHECK(text_becomes(others, others));
+	}
+}
+
 int main(void)
 {
 	log_set_level(LOG_CRIT);
@@ -174,6 +214,7 @@ int main(void)
 		test_mechanism("bulk.db", true);
 	}
 	test_release();
+	test_obsolete_limit();
 	directory_remove(folder);
 	return check_done();
 }

@@ -52,6 +52,16 @@ static int convert_machines(struct fact_writer *writer)
 	return query.error;
 }
 
+#define OWN_VPORTS "SELECT entry FROM vports WHERE remote = 0"
+
+int migrate_vports_to_inventory(struct db *db)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct fact_writer writer = fact_writer_begin(db, &arena, false);
+
+	return convert_vports(&writer, OWN_VPORTS);
+}
+
 #define VALID_ENTRY(table) "iif(json_valid(" table ".entry), " table ".entry, '{}')"
 
 int migrate_to_inventory(struct db *db)
@@ -68,7 +78,7 @@ int migrate_to_inventory(struct db *db)
 									" ORDER BY rowid");
 
 	if (r == 0)
-		r = convert_vports(&writer, "SELECT entry FROM vports WHERE remote = 0");
+		r = convert_vports(&writer, OWN_VPORTS);
 	if (r == 0)
 		r = convert_machines(&writer);
 	return r;

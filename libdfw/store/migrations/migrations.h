@@ -19,5 +19,7 @@ extern const struct db_migration flow_db_migrations[];
 
 /* Moves what release 0.8 has kept of VMs and machines into the inventory. */
 int migrate_to_inventory(struct db *db);
+/* Does that for the vports of this host alone. */
+int migrate_vports_to_inventory(struct db *db);
 
 #endif

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Lists the migrations of state.db. Releases 0.7 and 0.8 have written version 1. */
+/* Lists the migrations of state.db. Releases 0.4 to 0.8 have written version 1. */
 #include "libdfw/store/migrations/migrations.h"
+#include "libdfw/store/migrations/old_policies.h"
 
 const struct db_migration state_db_migrations[] = {
 	/* 2: Release 0.8 has this table, and 0.7 has not. */
@@ -33,5 +34,6 @@ const struct db_migration state_db_migrations[] = {
 		"CREATE INDEX keys_of_record ON inventory_keys (id)",
 	 .convert = migrate_to_inventory},
 	{.sql = "DROP TABLE former_vports; DELETE FROM settings WHERE key GLOB 'machine/*'"},
+	{.convert = old_policies_convert},
 	{},
 };

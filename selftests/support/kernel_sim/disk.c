@@ -246,7 +246,7 @@ PATH_CALL(int, lstat64, AND(struct stat64 *to), to)
 PATH_CALL(int, nftw, AND(__nftw_func_t each, int fds, int flags), each, fds, flags)
 PATH_CALL(int, mknod, AND(mode_t mode, dev_t device), mode, device)
 
-/* For the followers' reports, and lost records. The paths that it finds are those of the machine. */
+/* For the followers' reports, and lost records. It finds the paths of the machine. */
 int glob(const char *pattern, int flags, int (*on_error)(const char *, int), glob_t *found)
 {
 	char buffer[PATH_MAX];
