@@ -140,25 +140,23 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 						  .learns = is_learner(vport, &origins[i])};
 		const struct compiled_vport *compiled = class.origin.compiled;
 		const struct tag_tuple *tuple = tag_relations_tuple(search->found.relations, vport);
-		const uint64_t key[] = {search->signatures[i],
-					tuple->keys_hash,
-					vport->nr_prefixes ? (uintptr_t)tuple->items : 0,
-					class.origin.variant,
-					class.learns,
-					compiled ? compiled->profile.flags : UINT64_MAX,
-					vport->ambiguous,
-					vport_is_machine(vport),
-					vport->only_learned,
-					vport->learns_by_default,
-					vport_has_addresses(vport)};
-		const uint64_t traits[] = {tuple->keys_hash, class.learns, vport->ambiguous,
-					   vport_is_machine(vport)};
+		const uint64_t traits[] = {tuple->keys_hash,
+					   class.learns,
+					   compiled ? compiled->profile.flags : UINT64_MAX,
+					   vport->ambiguous,
+					   vport_is_machine(vport),
+					   vport->only_learned,
+					   vport->learns_by_default,
+					   vport_has_addresses(vport)};
+		const uint64_t key[] = {
+			hash_bytes(0, traits, sizeof(traits)), search->signatures[i],
+			vport->nr_prefixes ? (uintptr_t)tuple->items : 0, class.origin.variant};
 		uint32_t id;
 
 		if (!vport_in_space(vport, space))
 			continue;
 		class.index = (uint32_t)search->found.vports.nr;
-		class.traits = hash_bytes(0, traits, sizeof(traits));
+		class.traits = key[0];
 		if (hash_table_number(search->scratch, &by_key, key, sizeof(key), &id))
 			*list_push(search->out, &search->found.vports) =
 				arena_copy(search->out, &class, sizeof(class));

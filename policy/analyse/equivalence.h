@@ -25,7 +25,7 @@ struct equivalent_vports {
 	const struct tag_tuples *values;
 	bool learns;
 	uint32_t index;
-	uint64_t traits;       /* a hash of what rules see of them as peers, apart from selectors */
+	uint64_t traits;       /* a hash of what they share, apart from selectors and values */
 	struct u32_list given; /* the classes of the addresses that they were given */
 };
 

@@ -18,6 +18,8 @@
 #include "policy/compile/comparison.h"
 #include "policy/compile/compile.h"
 
+#define STEPS_PER_RECEIVER 16 /* at least, for each address */
+
 #define PIN_ADVICE "`dfwctl vport set VPORT --pin`"
 #define TOO_MANY_CASES                                                                           \
 	"there are too many cases of learning to check; put the addresses that rules name into " \
@@ -67,8 +69,9 @@ struct learning_search {
 	const struct learning_proof *proof;
 	struct counterexample *search;
 	struct arena *arena;
-	const struct u32_list *numbers;	    /* of the rules in the assertion's scope */
-	LIST_OF(struct indexed_rule) rules; /* those rules */
+	const struct equivalent_vports *receiver; /* the only one, or NULL */
+	const struct u32_list *numbers;		  /* of the rules in the assertion's scope */
+	LIST_OF(struct indexed_rule) rules;	  /* those rules */
 	struct hash_table sets;
 	struct rule_set next;		    /* the set that is being made */
 	const struct policy_vport *unknown; /* a selected vport whose rules are unknown */
@@ -423,8 +426,13 @@ static void add_vport_ends(struct learning_search *learning, struct packet_side 
 	const struct rule_set *rules = NULL;
 	struct unlisted_use use = {};
 
+	if (direction == DFW_IN && learning->receiver && vport != learning->receiver)
+		return;
 	if (!is_named && !depends_on_address(learning, 0, rule_side(assertion, direction)))
 		return;
+	/* Its profile is unknown too, so it may be able to forge addresses. */
+	if (learning->receiver && !vport->origin.compiled && !vport_is_machine(vport->example))
+		learning->unknown = vport->example;
 	if (is_named && vport->origin.compiled)
 		use = find_unlisted_use(assertion, vport, direction);
 	if (rule_has_direction(assertion, direction) && !vport_is_machine(vport->example))
@@ -743,11 +751,12 @@ static const char *describe_doubt(const struct learning_search *learning,
 }
 
 static const char *search_classes(const struct learning_proof *proof,
-				  const struct u32_list *numbers, struct counterexample *search,
-				  struct arena *out)
+				  const struct u32_list *numbers,
+				  const struct equivalent_vports *receiver,
+				  struct counterexample *search, struct arena *out)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct learning_search learning = {proof, search, &arena, .numbers = numbers};
+	struct learning_search learning = {proof, search, &arena, receiver, .numbers = numbers};
 	struct packet_side senders = {.direction = DFW_OUT}, receivers = {.direction = DFW_IN};
 
 	list_for_each (number, numbers) {
@@ -792,22 +801,88 @@ static struct equivalence with_wildcards(struct arena *arena, const struct equiv
 	return coarse;
 }
 
+/* `receiver` is NULL, or the one class in ends[DFW_IN] if there are no senders. */
+static const char *search_scope(const struct learning_proof *proof, struct counterexample *search,
+				const struct u32_list *ends,
+				const struct equivalent_vports *receiver, struct arena *out)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct learning_scope scope = learning_scope_find(
+		&arena, &proof->classes, proof->rules, search->assertion, ends, &search->work);
+	const size_t nr_ends = ends[DFW_OUT].nr + STEPS_PER_RECEIVER * ends[DFW_IN].nr;
+	struct learning_proof exact = *proof, coarse = *proof;
+
+	exact.classes = scope.classes;
+	coarse.classes = with_wildcards(&arena, &scope.classes);
+	/* It would use up the work of the other assertions in vain. */
+	if ((int64_t)(nr_ends * coarse.classes.addresses.nr) > search->work)
+		return TOO_MANY_CASES;
+	if (!search_classes(&coarse, &scope.rules, receiver, search, &arena))
+		return NULL;
+	return search_classes(&exact, &scope.rules, receiver, search, out);
+}
+
+/* Whether each receiver that the assertion means has rules of its own. */
+static bool has_filtered_receivers(const struct learning_proof *proof, const struct rule *assertion,
+				   const struct u32_list *receivers)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct evaluator evaluator = {.policy = proof->tables[0]->compiler->policy};
+
+	if (!rule_has_direction(assertion, DFW_IN) ||
+	    operands_depend_on_address(proof->tables[0], &assertion->to))
+		return false;
+	/* It means all addresses outside, or none. */
+	if (evaluate_operands(evaluate_subject(&arena, &evaluator, NULL), &assertion->to, false))
+		return false;
+	list_for_each (class, receivers)
+		if (!proof->classes.vports.items[*class]->origin.compiled)
+			return false;
+	return true;
+}
+
+/* Whether each receiver's own rules deny all that the assertion describes, as they usually do. That
+ * needs only the few kinds of senders that they tell apart. */
+static bool receivers_deny_all(const struct learning_proof *proof, struct counterexample *search,
+			       const struct u32_list *receivers)
+{
+	const size_t nr_classes = proof->classes.vports.nr + proof->classes.addresses.nr;
+	const struct rule *assertion = search->assertion;
+	_cleanup_arena_ struct arena arena = {};
+	struct rule inbound = *assertion;
+	bool denies = true;
+
+	if (!rule_denies(assertion) || !has_filtered_receivers(proof, assertion, receivers) ||
+	    (int64_t)(STEPS_PER_CLASS * receivers->nr * nr_classes) > search->work / 2)
+		return false;
+	inbound.direction = RULE_IN;
+	search->assertion = &inbound;
+	for (size_t i = 0; i < receivers->nr && denies; i++) {
+		const struct u32_list ends[DFW_DIRECTIONS] = {
+			[DFW_IN] = {.items = &receivers->items[i], .nr = 1}};
+
+		denies = !search_scope(proof, search, ends,
+				       proof->classes.vports.items[receivers->items[i]], &arena);
+	}
+	search->assertion = assertion;
+	return denies;
+}
+
 const char *learning_find_doubt(const struct learning_proof *proof, struct counterexample *search,
 				struct arena *out)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct learning_proof exact = *proof, coarse = *proof;
-	struct learning_scope scope;
+	struct u32_list ends[DFW_DIRECTIONS];
 
 	if (!proof->classes.vports.nr)
 		return NULL;
 	if (search->work < 0)
 		return TOO_MANY_CASES;
-	scope = learning_scope_find(&arena, &proof->classes, proof->rules, search->assertion,
-				    &search->work);
-	exact.classes = scope.classes;
-	coarse.classes = with_wildcards(&arena, &scope.classes);
-	if (!search_classes(&coarse, &scope.rules, search, &arena))
+	ends[DFW_IN] = learning_scope_ends(&arena, &proof->classes, proof->rules, search->assertion,
+					   DFW_IN);
+	if (receivers_deny_all(proof, search, &ends[DFW_IN]))
 		return NULL;
-	return search_classes(&exact, &scope.rules, search, out);
+	ends[DFW_OUT] = learning_scope_ends(&arena, &proof->classes, proof->rules,
+					    search->assertion, DFW_OUT);
+	return search_scope(proof, search, ends, NULL, out);
 }

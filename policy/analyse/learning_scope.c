@@ -161,10 +161,12 @@ static void find_ends_by_address(struct end_test *test, struct u32_list *ends)
 	}
 }
 
-/* Returns the classes of the vports that may be this side's end of a packet. */
-static struct u32_list find_ends(struct arena *arena, const struct equivalence *classes,
-				 const struct compiled *tables, const struct operand_list *operands)
+struct u32_list learning_scope_ends(struct arena *arena, const struct equivalence *classes,
+				    const struct variant_rules *rules, const struct rule *assertion,
+				    enum dfw_direction side)
 {
+	const struct operand_list *operands = rule_side(assertion, side);
+	const struct compiled *tables = rules->tables[0];
 	_cleanup_narrowing_ struct narrowing narrowing = {classes, .arena = arena};
 	struct end_test test = {&narrowing, tables->compiler->policy, .operands = operands};
 	struct vport_bitmaps *bitmaps = &classes->bitmaps[0];
@@ -185,15 +187,12 @@ static struct u32_list find_ends(struct arena *arena, const struct equivalence *
 
 struct learning_scope learning_scope_find(struct arena *arena, const struct equivalence *classes,
 					  const struct variant_rules *rules,
-					  const struct rule *assertion, int64_t *work)
+					  const struct rule *assertion, const struct u32_list *ends,
+					  int64_t *work)
 {
 	_cleanup_narrowing_ struct narrowing narrowing = {classes, .arena = arena};
-	struct u32_list ends[DFW_DIRECTIONS];
 	struct learning_scope scope = {};
 
-	for (int side = 0; side < DFW_DIRECTIONS; side++)
-		ends[side] =
-			find_ends(arena, classes, rules->tables[0], rule_side(assertion, side));
 	for (int side = 0; side < DFW_DIRECTIONS; side++) {
 		narrowing_add_list(&narrowing, 0, rule_side(assertion, side));
 		list_for_each (class, &ends[side]) {
@@ -206,6 +205,9 @@ struct learning_scope learning_scope_find(struct arena *arena, const struct equi
 			*work -= (int64_t)own.nr;
 		}
 	}
+	if (!ends[DFW_OUT].nr && ends[DFW_IN].nr == 1)
+		narrowing_compare_with(&narrowing, classes->vports.items[ends[DFW_IN].items[0]],
+				       work);
 	numbers_normalise(&scope.rules);
 	list_for_each (number, &scope.rules) {
 		const struct variant_rule *one = &rules->list.items[*number];
@@ -215,6 +217,6 @@ struct learning_scope learning_scope_find(struct arena *arena, const struct equi
 		narrowing_add_list(&narrowing, one->variant, &one->rule->tier->applied_to);
 	}
 	scope.classes = narrowing_result(&narrowing);
-	*work -= (int64_t)(narrowing.vports.nr + narrowing.addresses.nr);
+	*work -= STEPS_PER_CLASS * (int64_t)(narrowing.vports.nr + narrowing.addresses.nr);
 	return scope;
 }

@@ -7,6 +7,8 @@
 
 #include "policy/analyse/equivalence.h"
 
+#define STEPS_PER_CLASS 4 /* that a scope has to look at */
+
 struct variant_rule {
 	const struct rule *rule;
 	size_t variant;
@@ -39,9 +41,17 @@ struct u32_list variant_rules_of(struct arena *arena, const struct variant_rules
 				 const struct equivalent_vports *vport,
 				 enum dfw_direction direction);
 
-/* Returns the scope of an assertion, in the arena, and subtracts its steps from *work. */
+/* Returns the classes of the vports that may be the assertion's senders, for DFW_OUT, or its
+ * receivers. */
+struct u32_list learning_scope_ends(struct arena *arena, const struct equivalence *classes,
+				    const struct variant_rules *rules, const struct rule *assertion,
+				    enum dfw_direction side);
+/* Returns the scope of an assertion between these senders and receivers, by direction, and
+ * subtracts its steps from *work. Without senders, it has one of each kind for a single receiver,
+ * and lacks their rules. */
 struct learning_scope learning_scope_find(struct arena *arena, const struct equivalence *classes,
 					  const struct variant_rules *rules,
-					  const struct rule *assertion, int64_t *work);
+					  const struct rule *assertion, const struct u32_list *ends,
+					  int64_t *work);
 
 #endif

@@ -6,6 +6,7 @@
 #include "policy/analyse/matrix_ends.h"
 #include "common/base/addr.h"
 #include "common/base/hash.h"
+#include "common/base/sorted.h"
 #include "policy/analyse/boxes.h"
 #include "policy/analyse/lookup.h"
 #include "policy/analyse/narrowing.h"
@@ -657,4 +658,32 @@ const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone
 	local->last_peer = key;
 	local->last_rules = rules;
 	return rules;
+}
+
+static bool matches_some_of(const struct rule *rule, const struct range_list *services)
+{
+	if (!rule || rule->traffic->any)
+		return true;
+	list_for_each (range, &rule->traffic->values) {
+		const size_t at =
+			LOWER_BOUND(i, 0, services->nr, services->items[i].high < range->low);
+
+		if (at < services->nr && services->items[at].low <= range->high)
+			return true;
+	}
+	return false;
+}
+
+const struct matching_rules *zone_ends_restrict(struct zone_ends *ends,
+						const struct matching_rules *rules,
+						const struct range_list *services)
+{
+	ends->next.nr = 0;
+	ends->prover->search.work -= (int64_t)rules->list.nr;
+	list_for_each (one, &rules->list)
+		if (matches_some_of(one->rule, services))
+			*list_push(ends->arena, &ends->next) = *one;
+	if (ends->next.nr == rules->list.nr)
+		return rules;
+	return share_matching(ends);
 }

@@ -73,5 +73,9 @@ uint64_t zone_end_traits(const struct zone_end *end);
  * groups may have any member. */
 const struct matching_rules *zone_ends_match(struct zone_ends *ends, struct zone_end *local,
 					     const struct zone_end *peer, bool at_worst);
+/* Returns the list without the rules that match none of these services, which are normalised. */
+const struct matching_rules *zone_ends_restrict(struct zone_ends *ends,
+						const struct matching_rules *rules,
+						const struct range_list *services);
 
 #endif

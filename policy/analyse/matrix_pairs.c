@@ -4,6 +4,7 @@
 #include "policy/analyse/matrix_pairs.h"
 #include "common/base/hash.h"
 #include "policy/compile/row_index.h"
+#include "policy/language/traffic.h"
 
 /* Tables with so few classes have no partitions, although many ends may share a class. */
 #define FEW_CLASSES    256
@@ -17,6 +18,7 @@ struct channel {
 		uint32_t doubt; /* an enum cell_doubt */
 	} key;
 	struct cohorts cohorts[DFW_DIRECTIONS];
+	struct range_list services; /* all that its receivers may allow */
 };
 
 struct zone_share {
@@ -332,6 +334,33 @@ static void sort_receiver(struct space_pairs *space, uint32_t number)
 	}
 }
 
+static void add_allowed_services(struct arena *arena, const struct matching_rules *rules,
+				 struct range_list *services)
+{
+	static const struct range all = {0, DFW_L4_VALUES - 1};
+
+	if (!rules->list.nr)
+		*list_push(arena, services) = all;
+	list_for_each (one, &rules->list) {
+		if (one->info->action != DFW_ACTION_ALLOW)
+			continue;
+		if (!one->rule || one->rule->traffic->any) {
+			*list_push(arena, services) = all;
+			continue;
+		}
+		list_for_each (range, &one->rule->traffic->values)
+			*list_push(arena, services) = *range;
+	}
+}
+
+/* A sender's rules for other services would only make a cohort of each application. */
+static void find_channel_services(struct space_pairs *space, struct channel *channel)
+{
+	list_for_each (in, &channel->cohorts[DFW_IN])
+		add_allowed_services(space->ends.arena, (*in)->key.rules, &channel->services);
+	range_list_normalise(&channel->services);
+}
+
 static void sort_sender(struct space_pairs *space, uint32_t number)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -346,6 +375,8 @@ static void sort_sender(struct space_pairs *space, uint32_t number)
 		const struct matching_rules *rules =
 			zone_ends_match(&space->ends, from, to, key->doubt != DOUBT_NONE);
 
+		if (rules->may_allow)
+			rules = zone_ends_restrict(&space->ends, rules, &(*channel)->services);
 		if (rules->may_allow)
 			join_cohort(space, number,
 				    (struct cohort_key){*channel, rules, from->families, DFW_OUT});
@@ -611,6 +642,8 @@ static void sort_ends(struct space_pairs *space)
 	list_for_each (to, &space->sides[DFW_IN].judged)
 		if (spend_steps(space->all, 1))
 			sort_receiver(space, *to);
+	list_for_each (channel, &space->channels)
+		find_channel_services(space, *channel);
 	list_for_each (from, &space->sides[DFW_OUT].judged)
 		if (spend_steps(space->all, 1))
 			sort_sender(space, *from);

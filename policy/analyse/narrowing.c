@@ -70,6 +70,19 @@ void narrowing_keep_vport(struct narrowing *narrowing, const struct equivalent_v
 			   *address);
 }
 
+void narrowing_compare_with(struct narrowing *narrowing, const struct equivalent_vports *vport,
+			    int64_t *work)
+{
+	const struct equivalence *all = narrowing->all;
+
+	if (!all->relations->keys.nr)
+		return;
+	list_for_each (other, &all->vports)
+		mark_class(narrowing->arena, all->marks->of_vport, &narrowing->vports,
+			   (*other)->index,
+			   tag_relations_hash((*other)->values, vport->values, work));
+}
+
 uint64_t narrowing_of_vport(const struct narrowing *narrowing,
 			    const struct equivalent_vports *vport)
 {
@@ -145,6 +158,9 @@ static void choose_vports(struct narrowing *narrowing, struct equivalence *resul
 		if (is_wanted(arena, &seen, kind))
 			*list_push(arena, &chosen) = *class;
 	}
+	list_for_each (address, &result->addresses)
+		list_for_each (owner, &address->owners)
+			*list_push(arena, &chosen) = (*owner)->index;
 	choose_unmarked(arena, &all->marks->vports, all->marks->of_vport, &chosen);
 	numbers_normalise(&chosen);
 	list_for_each (class, &chosen)
@@ -177,8 +193,8 @@ struct equivalence narrowing_result(struct narrowing *narrowing)
 
 	if (!narrowing->all->marks->addresses.nr)
 		sort_by_traits(narrowing->all);
-	choose_vports(narrowing, &result);
 	choose_addresses(narrowing, &result);
+	choose_vports(narrowing, &result);
 	return result;
 }
 

@@ -125,3 +125,25 @@ const struct tuple_pairs *tag_relations_between(struct tag_relations *relations,
 			       sizeof(key), pairs);
 	return pairs;
 }
+
+uint64_t tag_relations_hash(const struct tag_tuples *from, const struct tag_tuples *to,
+			    int64_t *work)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	const bool is_one_pair = from->nr == 1 && to->nr == 1;
+	struct hash_table seen = {};
+	uint64_t hash = 0;
+	uint32_t unused;
+
+	list_for_each (one, from) {
+		for (size_t i = 0; i < to->nr && *work >= 0; i++) {
+			const uint64_t relation =
+				hash_relation((struct tuple_pair){*one, to->items[i]}, work);
+
+			if (is_one_pair || hash_table_number(&scratch, &seen, &relation,
+							     sizeof(relation), &unused))
+				hash += hash_mix(relation + 1);
+		}
+	}
+	return hash;
+}

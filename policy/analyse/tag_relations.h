@@ -50,5 +50,8 @@ const struct tag_tuples *tag_relations_set(struct tag_relations *relations,
 const struct tuple_pairs *tag_relations_between(struct tag_relations *relations,
 						const struct tag_tuples *from,
 						const struct tag_tuples *to, int64_t *work);
+/* Returns a number that is equal for the sets which have the same relations with `to`. */
+uint64_t tag_relations_hash(const struct tag_tuples *from, const struct tag_tuples *to,
+			    int64_t *work);
 
 #endif
