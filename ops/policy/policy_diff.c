@@ -295,6 +295,7 @@ const struct operation operation_policy_flows = {
 	.costly = true,
 	.route = ROUTE_ALL,
 	.allowed_hosts = ANY_HOST,
+	.timeout_ms = 15000, /* a host with thousands of vports compiles for seconds */
 	.runner = IN_DFWD,
 };
 

@@ -15,6 +15,7 @@
 #include "ops/policy/rules.h"
 #include "ops/rpc/stream.h"
 #include "ops/policy/revisions.h"
+#include "policy/compile/membership.h"
 
 static json_t *encode_rate(const void *value)
 {
@@ -209,13 +210,17 @@ static void clear_foreign_rules(const struct rule_reading *reading, const struct
 				    .prefixes = prefixes,
 				    .members = reading->members,
 				    .nr_members = reading->nr_members};
+	_cleanup_arena_ struct arena arena = {};
 	_cleanup_free_ bool *groups = NULL;
+	struct u32_list ids = {};
 	struct view_vport view;
 
 	if (view_vport(reading->context->instance, spec->name, &view) < 0)
 		return;
 	query.nr_prefixes = list_local_prefixes(&view.config, direction, prefixes);
-	groups = policy_groups_of(reading->policy, &query);
+	for (size_t i = 0; i < nr; i++)
+		*list_push(&arena, &ids) = rules[i].info.id;
+	groups = policy_local_groups_of(reading->policy, &query, &ids, direction);
 	for (size_t i = 0; i < nr; i++)
 		if (!rules[i].hits.packets && rules[i].info.id != management &&
 		    rules[i].info.id != of_host &&

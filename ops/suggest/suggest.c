@@ -24,6 +24,7 @@
 #include "policy/followed.h"
 #include "ops/vports/vport_view.h"
 #include "libdfw/model/vports/vm.h"
+#include "policy/compile/membership.h"
 
 RECORD_DEFINE(given_flow, GIVEN_FLOW_FIELDS);
 ENUM_DEFINE(blocked_cause, [BLOCKED_DENIED] = "denied", [BLOCKED_MONITORED] = "monitored",
@@ -121,19 +122,16 @@ static int parse_suggest_arguments(struct suggest_request *request)
 
 /* Fills in the vport's `groups` and `has_address`. */
 static void examine_vport(struct suggest_request *request, const struct policy_vport *model,
-			  struct known_vport *vport)
+			  const struct u32_list *groups, struct known_vport *vport)
 {
 	const struct policy *active = request->plan->draft.policy;
-	_cleanup_free_ bool *holds =
-		policy_groups_of(active, &(struct group_query){.vport = model});
 
 	for (size_t i = 0; i < model->nr_addresses; i++)
 		if (prefix_has(&request->prefix, request->prefix_bits, &model->addresses[i]))
 			vport->has_address = true;
-	for (size_t i = 0; policy_nth_group(active, i); i++)
-		if (holds[i])
-			*list_push(request->arena, &vport->groups) =
-				group_name(policy_nth_group(active, i));
+	list_for_each (index, groups)
+		*list_push(request->arena, &vport->groups) =
+			group_name(policy_nth_group(active, *index));
 }
 
 /* The operator's rules cannot use a follower's groups. Returns NULL if there is no other. */
@@ -161,7 +159,15 @@ static void read_profile(const struct policy *active, const struct hosted_vport 
 		node->monitors = profile.flags & DFW_PROFILE_MONITOR;
 }
 
-static void add_known_vport(struct suggest_request *request, const struct hosted_vport *hosted)
+static bool needs_groups(const struct suggest_request *request)
+{
+	return request->graph.grouping == GROUP_BY_POLICY || request->ends_by == GROUP_BY_POLICY ||
+	       request->arguments->addr;
+}
+
+/* `groups` has the policy's groups of the vport if the request needs them, and is else NULL. */
+static void add_known_vport(struct suggest_request *request, const struct hosted_vport *hosted,
+			    const struct u32_list *groups)
 {
 	const bool by_policy = request->graph.grouping == GROUP_BY_POLICY;
 	const struct policy_vport *model = hosted->model;
@@ -180,8 +186,8 @@ static void add_known_vport(struct suggest_request *request, const struct hosted
 	read_profile(request->plan->draft.policy, hosted, vport->node);
 	if (hosted->has_moved)
 		vport->node->has_moved = true;
-	if (by_policy || request->ends_by == GROUP_BY_POLICY || request->arguments->addr)
-		examine_vport(request, model, vport);
+	if (groups)
+		examine_vport(request, model, groups, vport);
 	if (request->ends_keys.nr)
 		vport->label =
 			tag_label(arena, model, strings_joined(arena, &request->ends_keys, ","));
@@ -208,6 +214,7 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 	_cleanup_free_ char *name = own_host_name(context->instance);
 	const char *own_host = name ? arena_strdup(request->arena, name) : NULL;
 	LIST_OF(struct hosted_vport) vports = {};
+	const struct u32_list *groups = NULL;
 	struct hash_table modes = {};
 
 	list_for_each (mode, &inventory->modes)
@@ -228,8 +235,12 @@ static void add_known_vports(const struct dfw_context *context, struct suggest_r
 			hash_table_find_name(&modes, listing->vports[i].name)};
 	}
 	list_sort(&vports, compare_hosted_vports);
+	if (needs_groups(request))
+		groups = policy_groups_by_vport(request->arena, request->plan->draft.policy,
+						listing->vports, listing->nr);
 	list_for_each (vport, &vports)
-		add_known_vport(request, vport);
+		add_known_vport(request, vport,
+				groups ? &groups[vport->model - listing->vports] : NULL);
 }
 
 /* Whether the named service, the policy's own or a built-in one, has a connection tracking helper,

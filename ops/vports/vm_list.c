@@ -263,16 +263,17 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 	if (name && !named.nics.nr)
 		return fail_with(CODED(NO_VPORT, .vport = name));
 	dict_for_each (nics, &vms) {
+		_cleanup_arena_ struct arena scratch = {};
 		struct vm_info vm;
 
 		if (!nics->nr || (name && !streq(nics->first.vm_id, named.nics.items[0].vm_id)))
 			continue;
 		if (name)
 			ask_owners(context, arena, nics);
-		vm = describe_vm(arena, nics);
+		vm = describe_vm(&scratch, nics);
 		if (view)
-			narrow_to_tenant(arena, &vm);
-		*list_push(arena, result) = vm;
+			narrow_to_tenant(&scratch, &vm);
+		record_copy(vm_info, arena, list_push(arena, result), &vm);
 	}
 	list_sort(result, by_name_and_id);
 	return 0;

@@ -149,6 +149,64 @@ static const struct operand_list *local_operands(const struct rule *rule, unsign
 	return &rule->from;
 }
 
+bool *policy_local_groups_of(const struct policy *policy, const struct group_query *query,
+			     const struct u32_list *rule_ids, enum dfw_direction direction)
+{
+	_cleanup_arena_ struct arena arena = {};
+	LIST_OF(const struct group *) groups = {};
+	bool *answers, *holds;
+
+	list_for_each (id, rule_ids) {
+		const struct operand_list *local =
+			local_operands(policy_rule_by_id(policy, *id), direction);
+
+		for (size_t i = 0; local && i < local->nr; i++)
+			if (local->items[i].kind == OPERAND_GROUP)
+				*list_push(&arena, &groups) = local->items[i].group;
+	}
+	answers = arena_new(&arena, bool, groups.nr);
+	if (groups.nr)
+		ask_groups(policy, query, groups.items, groups.nr, answers);
+	holds = must_have(calloc(policy->groups.nr, sizeof(*holds)));
+	for (size_t i = 0; i < groups.nr; i++)
+		holds[groups.items[i]->index] = answers[i];
+	return holds;
+}
+
+/* Fills the lists of the first vports, up to one whose name is repeated. Returns their number. */
+static size_t list_groups_of_first(struct arena *arena, const struct policy *policy,
+				   const struct policy_vport *vports, size_t nr,
+				   struct u32_list *lists)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct vport_bitmaps bitmaps;
+	const struct policy_vport *repeated =
+		vport_bitmaps_init(&bitmaps, &scratch, policy, vports, nr);
+
+	if (repeated)
+		return list_groups_of_first(arena, policy, vports, (size_t)(repeated - vports),
+					    lists);
+	for (uint32_t index = 0; index < policy->groups.nr; index++) {
+		const struct operand group = {.kind = OPERAND_GROUP,
+					      .group = policy->groups.items[index]};
+		const uint64_t *selected = vport_bitmap_of(&bitmaps, &group);
+
+		for (size_t i = 0; (i = next_set_bit(selected, i, nr)) < nr; i++)
+			*list_push(arena, &lists[i]) = index;
+	}
+	return nr;
+}
+
+struct u32_list *policy_groups_by_vport(struct arena *arena, const struct policy *policy,
+					const struct policy_vport *vports, size_t nr)
+{
+	struct u32_list *lists = arena_new(arena, struct u32_list, nr);
+
+	for (size_t done = 0; done < nr;)
+		done += list_groups_of_first(arena, policy, vports + done, nr - done, lists + done);
+	return lists;
+}
+
 bool policy_rule_concerns(const struct policy *policy, uint32_t id, enum dfw_direction direction,
 			  const struct group_query *query, const bool *groups)
 {
