@@ -38,7 +38,8 @@ RECORD_DEFINE(draft_change, DRAFT_CHANGE_FIELDS);
 	F(optional_string, name, TENANT, "the name of a vport at either end")                   \
 	F(string_map, tags, TENANT, "its tags")                                                 \
 	F(string_list, addresses, TENANT, "addresses or prefixes, of which one is at that end") \
-	F(u16, port, TENANT, "a destination port of TCP, UDP or SCTP")
+	F(u16, port, TENANT, "a destination port of TCP, UDP or SCTP")                          \
+	F(optional_string_list, rules, TENANT, "only these, as TIER/NAME, and only their groups")
 RECORD_DECLARE(rule_search, RULE_SEARCH_FIELDS);
 RECORD_DEFINE(rule_search, RULE_SEARCH_FIELDS);
 
@@ -197,14 +198,18 @@ static struct drafted_rule outline_rule(struct arena *arena, const struct rule *
 	return row;
 }
 
+/* `only` has the wanted names, or is NULL for all. */
 static struct drafted_set_list outline_sets(struct arena *arena,
-					    const struct draft_entries *entries)
+					    const struct draft_entries *entries,
+					    const struct hash_table *only)
 {
 	struct drafted_set_list sets = {};
 
 	list_for_each (entry, entries) {
 		const struct operand reference = {.kind = OPERAND_GROUP, .name = entry->name};
 
+		if (only && !hash_table_find_name(only, entry->name))
+			continue;
 		*list_push(arena, &sets) = (struct drafted_set){
 			.name = entry->name,
 			.reference = model_operand_text(arena, &reference),
@@ -220,24 +225,50 @@ static enum dfw_action action_of_default(const struct default_rule *rule)
 	return rule->given ? rule->action : DFW_ACTION_DROP;
 }
 
-/* Lists the draft's tiers, rules, groups, services and defaults in *result, whose strings point
- * into the draft. `found` and `port` select rules, unless they are NULL and 0. */
-static void outline_draft(struct arena *arena, const struct policy_draft *draft, const bool *found,
-			  uint16_t port, struct policy_draft_result *result)
+static bool is_rule_named(const struct hash_table *names, const struct rule *rule)
 {
+	_cleanup_arena_ struct arena scratch = {};
+
+	return hash_table_find_name(names,
+				    arena_printf(&scratch, "%s/%s", rule->tier->name, rule->name));
+}
+
+static void add_group_names(struct arena *arena, const struct operand_list *operands,
+			    struct hash_table *names)
+{
+	list_for_each (operand, operands)
+		if (operand->kind == OPERAND_GROUP)
+			hash_table_add_name(arena, names, operand->name, operand);
+}
+
+/* Lists the draft's tiers, rules, groups, services and defaults in *result, whose strings point
+ * into the draft. `found` selects rules, unless it is NULL. */
+static void outline_draft(struct arena *arena, const struct policy_draft *draft, const bool *found,
+			  const struct rule_search *search, struct policy_draft_result *result)
+{
+	struct hash_table rules = {}, groups = {};
+
+	for (size_t i = 0; search->rules && i < search->rules->nr; i++)
+		hash_table_add_name(arena, &rules, search->rules->items[i], &rules);
 	list_for_each (tier, &draft->policy->tiers) {
 		struct drafted_tier *row = list_push(arena, &result->tiers);
 
 		row->name = (*tier)->name;
 		row->followed = file_is_followed((*tier)->place.file);
 		row->applied_to = operand_texts(arena, &(*tier)->applied_to);
-		list_for_each (rule, &(*tier)->rules)
-			if ((!found || found[(*rule)->order]) &&
-			    (!port || rule_has_port(*rule, port)))
-				*list_push(arena, &row->rules) = outline_rule(arena, *rule);
+		list_for_each (rule, &(*tier)->rules) {
+			if ((found && !found[(*rule)->order]) ||
+			    (search->port && !rule_has_port(*rule, search->port)) ||
+			    (search->rules && !is_rule_named(&rules, *rule)))
+				continue;
+			*list_push(arena, &row->rules) = outline_rule(arena, *rule);
+			add_group_names(arena, &(*rule)->from, &groups);
+			add_group_names(arena, &(*rule)->to, &groups);
+		}
 	}
-	result->groups = outline_sets(arena, &draft->entries[SYNTAX_GROUP]);
-	result->services = outline_sets(arena, &draft->entries[SYNTAX_SERVICE]);
+	result->groups =
+		outline_sets(arena, &draft->entries[SYNTAX_GROUP], search->rules ? &groups : NULL);
+	result->services = outline_sets(arena, &draft->entries[SYNTAX_SERVICE], NULL);
 	result->default_in = action_of_default(&draft->policy->defaults[DFW_IN]);
 	result->default_out = action_of_default(&draft->policy->defaults[DFW_OUT]);
 }
@@ -296,7 +327,8 @@ static int run_draft(const struct dfw_context *context, struct arena *arena,
 	if (r == 0 && search)
 		r = find_rules_of_end(arena, &draft, search, &found);
 	if (r == 0) {
-		outline_draft(arena, &draft, found, search ? search->port : 0, &outline);
+		outline_draft(arena, &draft, found, search ? search : &(struct rule_search){},
+			      &outline);
 		if (arguments->change)
 			outline.files = draft.bundle.files;
 	} else {

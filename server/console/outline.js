@@ -13,6 +13,13 @@ export function outlineOf({main, files}) {
   return query('policy-draft', {main, files}, {live: false});
 }
 
+// Likewise for only those rules that decide in a result of policy-diff, with their groups.
+export function outlineOfChanges({main, files}, {changes}) {
+  const rules = [...new Set(changes.flatMap(({before, after}) => [before.rule, after.rule]))];
+  if (!rules.length) return {result: {tiers: [], groups: []}};
+  return query('policy-draft', {main, files, find: {rules}}, {live: false});
+}
+
 // Returns the files after one change of policy-draft. Throws if the server refuses it.
 export async function changedFiles({main, files}, change) {
   const {result} = await call('policy-draft', {main, files, change});

@@ -4,7 +4,7 @@ import {call, query, session} from './api.js';
 import {editor} from './editor.js';
 import {effects} from './effects.js';
 import {mergeFiles, sameFiles, textDiff} from './lines.js';
-import {changedFiles, outlineOf} from './outline.js';
+import {changedFiles, outlineOfChanges} from './outline.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
 import {fetchSuggestion, suggestionControls} from './suggestion.js';
@@ -253,8 +253,8 @@ export function review(policy, next, rollback) {
     const diff = tried
       ? {...tried, result: tried.result?.diff}
       : query('policy-diff', {after: texts(policy)}, options);
-    const before = outlineOf(active);
-    const after = outlineOf(policy);
+    const before = diff.result ? outlineOfChanges(active, diff.result) : {};
+    const after = diff.result ? outlineOfChanges(policy, diff.result) : {};
     const loading = diff.loading || before.loading || after.loading;
     return answer({...diff, loading}, result =>
       h(
