@@ -218,6 +218,8 @@ void prover_sample_space(struct prover *prover, uint64_t id)
 	arena_free(&prover->space.arena);
 	prover->space = (struct space_samples){
 		.id = id, .index = {.arena = &prover->space.arena, .nr_slots = prover->tables.nr}};
+	prover->space.of_vports = arena_new(&prover->space.arena, const uint32_t **,
+					    prover->variants->items[0].nr_vports);
 	for (size_t i = 0; i < ARRAY_SIZE(prefixes); i++)
 		if (prefix_parse(prefixes[i], &address, &bits) == 0)
 			sample_prefix(prover, &address, bits, 0);
@@ -252,11 +254,10 @@ static uint32_t number_values(struct arena *arena, struct hash_table *numbers,
 /* Keeps two vports of each kind, since a packet between them needs both. */
 static void add_vport_end(struct prover *prover, struct path_ends *ends,
 			  const struct compiled_vport *vport, struct dfw_addr address,
-			  bool is_forged)
+			  const uint32_t *classes, bool is_forged)
 {
 	const struct vport_rules *rules = &prover->rules[vport->vport];
-	const struct path_end end = {&prover->vports[vport->vport], address,
-				     prover_address_kind(prover, &address).classes,
+	const struct path_end end = {&prover->vports[vport->vport], address, classes,
 				     .is_forged = is_forged, .values = ends->values};
 	uint64_t key[] = {0, (uintptr_t)end.classes, rules->tables, is_forged, 0, ends->values};
 	uint32_t id;
@@ -299,7 +300,7 @@ static void add_forged_ends(struct prover *prover, struct path_ends *ends,
 		    (denies && (ends->direction == DFW_OUT ||
 				prover->search.assertion->direction != RULE_OUT)))
 			add_vport_end(prover, ends, selecting, prover->space.kinds.items[i].example,
-				      true);
+				      prover->space.kinds.items[i].classes, true);
 }
 
 /* Returns the receiver's inbound rules for a foreign address of this kind. */
@@ -427,21 +428,39 @@ static const struct policy_vport *owner_of_end(const struct path_end *end)
 	return end->vport ? end->vport : end->machine;
 }
 
+/* Returns the classes of each of the n-th vport's addresses. */
+static const uint32_t **classes_of_vport(struct prover *prover, size_t n)
+{
+	const struct policy_vport *vport = &prover->vports[n];
+	const uint32_t **classes = prover->space.of_vports[n];
+
+	if (classes)
+		return classes;
+	classes = arena_new(&prover->space.arena, const uint32_t *, vport->nr_addresses);
+	for (size_t k = 0; k < vport->nr_addresses; k++)
+		classes[k] = prover_address_kind(prover, &vport->addresses[k]).classes;
+	prover->space.of_vports[n] = classes;
+	return classes;
+}
+
 static void add_vport_ends(struct prover *prover, struct path_ends *ends,
 			   const struct compiled_vport *selecting)
 {
 	const struct policy_vport *vport = &prover->vports[selecting->vport];
+	const uint32_t **own = classes_of_vport(prover, selecting->vport);
 
 	ends->values = number_values(&ends->arena, &ends->by_values, ends->assertion, vport);
 	for (size_t k = 0; k < vport->nr_addresses; k++)
-		add_vport_end(prover, ends, selecting, vport->addresses[k], false);
+		add_vport_end(prover, ends, selecting, vport->addresses[k], own[k], false);
 	for (size_t k = 0; k < vport->nr_prefixes; k++) {
 		const struct policy_prefix *prefix = &vport->prefixes[k];
 
 		list_for_each (address, &prover->space.inside)
 			if (prefix_has(&prefix->address, prefix->bits, address))
-				add_vport_end(prover, ends, selecting, *address, false);
-		add_vport_end(prover, ends, selecting, prefix->address, false);
+				add_vport_end(prover, ends, selecting, *address,
+					      prover_address_kind(prover, address).classes, false);
+		add_vport_end(prover, ends, selecting, prefix->address,
+			      prover_address_kind(prover, &prefix->address).classes, false);
 		prover->search.work -= (int64_t)prover->space.inside.nr;
 	}
 	add_forged_ends(prover, ends, selecting);

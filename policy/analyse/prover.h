@@ -53,6 +53,7 @@ struct prover {
 		struct hash_table by_classes;
 		LIST_OF(struct address_kind) kinds;
 		LIST_OF(struct dfw_addr) inside; /* all samples that vports have */
+		const uint32_t ***of_vports; /* the classes of each one's addresses, once needed */
 		struct equivalence classes;
 		struct class_index index; /* of the kinds; filled when first needed */
 	} space;
