@@ -202,13 +202,39 @@ static int compare_openings(const void *a, const void *b)
 {
 	const struct opening *left = a, *right = b;
 
-	if (left->low != right->low)
-		return COMPARE(left->low, right->low);
-	if (left->high != right->high)
-		return COMPARE(left->high, right->high);
 	if (left->in != right->in)
 		return strcmp(string_or(left->in, ""), string_or(right->in, ""));
-	return strcmp(string_or(left->out, ""), string_or(right->out, ""));
+	if (left->out != right->out)
+		return strcmp(string_or(left->out, ""), string_or(right->out, ""));
+	return COMPARE(left->low, right->low);
+}
+
+static bool continues_opening(const struct opening *first, const struct opening *next)
+{
+	if (first->in != next->in || first->out != next->out || next->low > first->high + 1)
+		return false;
+	for (size_t i = 0; i < VALUE_PROTOCOLS; i++)
+		if (first->high == value_protocols[i].high && next->low > first->high)
+			return false;
+	return true;
+}
+
+/* Sorts the openings, and joins the neighbours that have the same rules and protocol. */
+static void normalise_openings(struct opening_list *openings)
+{
+	struct opening *last = NULL;
+
+	list_sort(openings, compare_openings);
+	list_for_each (next, openings) {
+		if (last && continues_opening(last, next)) {
+			last->high = MAX(last->high, next->high);
+			continue;
+		}
+		last = last ? last + 1 : openings->items;
+		*last = *next;
+	}
+	if (last)
+		openings->nr = (size_t)(last - openings->items) + 1;
 }
 
 /* Returns the openings and the doubt of the findings in matrix->next. */
@@ -237,8 +263,8 @@ static const struct matrix_cell *summarise_findings(struct matrix *matrix)
 	list_for_each (finding, findings)
 		if (finding == findings->items || finding[-1].doubt != finding->doubt)
 			collect_openings(matrix->prover.out, findings, finding->doubt, summary);
-	list_sort(&summary->open, compare_openings);
-	list_sort(&summary->possible, compare_openings);
+	normalise_openings(&summary->open);
+	normalise_openings(&summary->possible);
 	return hash_table_add(arena, &matrix->summaries, arena_copy(arena, key, sizeof(key)),
 			      sizeof(key), summary);
 }
