@@ -7,7 +7,7 @@
 # shellcheck source=selftests/support/many_lib.sh
 . "$HERE/support/many_lib.sh"
 APPLICATIONS=${DFW_APPLICATIONS:-1000}
-LAST=a$((APPLICATIONS - 1))
+NEWEST=a$((APPLICATIONS - 1))
 
 estate_rules() {
     many_profile
@@ -42,16 +42,16 @@ opens() {
 }
 it "the console opens on the one zone that needs attention" opens
 finds() {
-    timed "matrix?find=$LAST" && holds "/[+○]/.test(cell('$LAST', '$LAST').textContent)" &&
+    timed "matrix?find=$NEWEST" && holds "/[+○]/.test(cell('$NEWEST', '$NEWEST').textContent)" &&
         holds "all('[role=rowheader]').length > 4 && all('[role=rowheader]').length < 20" &&
         picture estate-zone && timed "matrix?find=p4&from=a1&to=a1" && shows estate/a1-db .panel
 }
 it "it finds an application by its name or a VM's, and shows it with its peers" finds
 reviews() {
-    drafts "extra: allow from a1-web to $LAST-db service tcp 99" &&
+    drafts "extra: allow from a1-web to $NEWEST-db service tcp 99" &&
         holds "the('button:enabled', 'Review the change')" && timed "policy?tab=review" &&
-        shows "1 change: newly allowed" .review && shows "a1-web → $LAST-db" .effects &&
-        picture estate-review && timed matrix && zones "a1 $LAST newcomer" &&
+        shows "1 change: newly allowed" .review && shows "a1-web → $NEWEST-db" .effects &&
+        picture estate-review && timed matrix && zones "a1 $NEWEST newcomer" &&
         press "Discard the draft"
 }
 it "a draft's new rule is reviewed, and its zones then need attention" reviews
