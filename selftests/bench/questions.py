@@ -9,7 +9,8 @@ import random
 import statistics
 import subprocess
 import tempfile
-from typing import Any, Callable, NamedTuple
+from collections.abc import Callable
+from typing import Any, NamedTuple
 
 import place
 from estate import ROLES, policy_text
@@ -105,13 +106,17 @@ def ask(words: str, folder: str) -> Cost:
     return Cost(1000 * (use.ru_utime + use.ru_stime), use.ru_maxrss / 1024)
 
 
+def median_cost(costs: list[Cost]) -> Cost:
+    return Cost(statistics.median(cost.ms for cost in costs),
+                statistics.median(cost.megabytes for cost in costs))
+
+
 def costs_of(files: Files, rounds: int) -> dict[str, Cost]:
     with tempfile.TemporaryDirectory(prefix="dfw-bench-") as folder:
         for name, text in files.items():
             with open(f"{folder}/{name}", "w", encoding="ascii") as file:
                 file.write(text)
-        return {name: Cost(*map(statistics.median,
-                                zip(*(ask(words, folder) for _ in range(rounds)))))
+        return {name: median_cost([ask(words, folder) for _ in range(rounds)])
                 for name, (words, _) in QUESTIONS.items()}
 
 
