@@ -34,7 +34,7 @@ has_policies() {
         has "tcp 6000" policy show 1 && has "tcp 8000" policy show --staged
 }
 has_the_rest() {
-    has role=web vport show vm1 && has role=web vm show vm1 --local &&
+    has role=web vport show vm1 && has "tags.role *web" vm show vm1 --local &&
         has "VLANs *20" vport show vm3 && has up0 uplink list --local &&
         has 192.0.2.0/24 group show partners --local && printed 192.0.2.77 &&
         not printed 2001:db8::1 && has 198.51.100.1 group show dfw-blocked --local &&
