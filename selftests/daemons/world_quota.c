@@ -178,7 +178,7 @@ static bool acme_nests_shared_group(int nr)
 static void test_hidden_costs(void)
 {
 	const char *crowd = repeat(510, "tier t@ applied-to vport t@ { }\n");
-	const char *many_values = text("%sv", repeat(149, "@;"));
+	const char *many_values = text("%sa;b;c;d;e;f;g;h;i;j;k;l;m;n;o", repeat(99, "@;"));
 
 	TEST("a disabled rule counts, since the parser expands it")
 	{
@@ -198,8 +198,8 @@ static void test_hidden_costs(void)
 	TEST("a pattern costs a match for each value of the tier's vports")
 	{
 		CHECK(acme_matches_patterns(50));
-		CHECK(!acme_matches_patterns(1200) && acme_exceeds("compile-steps"));
-		CHECK(acme_tags("acme-k", NULL) && acme_matches_patterns(1200));
+		CHECK(!acme_matches_patterns(1550) && acme_exceeds("compile-steps"));
+		CHECK(acme_tags("acme-k", NULL) && acme_matches_patterns(1550));
 		CHECK(!acme_tags("acme-k", many_values) && acme_exceeds("compile-steps"));
 	}
 	TEST("the tags of several VMs in one call count together")

@@ -129,6 +129,17 @@ static void test_names(void)
 		CHECK(runs(0, "vport set app --mode monitor"));
 		CHECK(passes_on(plug(1, "app:3", "--vm app"), 22));
 	}
+	TEST("one value of several is added or removed, and the change is printed")
+	{
+		const struct nic nic = plug(1, "both", "--tag role=db");
+
+		CHECK(runs(0, "vport set both --add-value role=web"));
+		CHECK(or_show(strstr(printed, "-role=db +role=db;web"), "vport set"));
+		CHECK(passes_on(nic, 80));
+		CHECK(runs(0, "vport set both --remove-value role=web"));
+		CHECK(shows("-j vport show both", "{'tags':{'role':'db'}}"));
+		CHECK(!passes_on(nic, 80));
+	}
 	TEST("a NIC gets the tags of a VM that is stopped")
 	{
 		CHECK(runs(1, "vport add off --mac 02:00:00:00:78:01 --tag role=web"));
@@ -169,7 +180,7 @@ static void test_names(void)
 	{
 		const struct nic nic = plug(0, "busy", "");
 
-		CHECK(writes(POLICY_FILE, ""));
+		CHECK(writes(POLICY_FILE, "[]"));
 		CHECK(fails("vport apply --prune " POLICY_FILE, 2, "--force=running-vm"));
 		CHECK(writes(POLICY_FILE, text("busy --mac 02:00:00:00:77:%02x", nic.number)));
 		CHECK(fails("vport apply " POLICY_FILE, 2, "--force=running-vm"));

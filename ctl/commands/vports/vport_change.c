@@ -709,7 +709,7 @@ static enum exit_status run_vport_set(const struct invocation *call)
 	if (status != EXIT_DONE)
 		return status;
 	nic_setting = vm_request_nic_setting(command.arguments);
-	is_for_vm = changes_values || vm_request_is_for_vm(command.arguments);
+	is_for_vm = vm_request_is_for_vm(command.arguments);
 	if (changes_values && nic_setting)
 		return input_error("vport set: %s needs a command of its own",
 				   option_of_key(&command.arena, nic_setting));

@@ -173,7 +173,8 @@ int vm_select(struct arena *arena, const struct vm_nics *known, const char *name
 }
 
 #define KEY_OF_ROW(F, shape, kind, member, ...) " " #member
-#define ARGUMENTS_FOR_VM			"tag_changes pin learn" VM_SETTINGS(KEY_OF_ROW, )
+#define CHANGES_FOR_VM				"tag_changes add_values remove_values pin learn"
+#define ARGUMENTS_FOR_VM			CHANGES_FOR_VM VM_SETTINGS(KEY_OF_ROW, )
 /* These may accompany the settings of a VM. */
 #define COMPANIONS "name nic confirm force dry_run if_match tenant_etag "
 
