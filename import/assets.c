@@ -4,8 +4,10 @@
 #include <ctype.h>
 
 #include "import/assets.h"
+#include "import/rvtools.h"
 #include "common/base/addr.h"
 #include "common/base/dict.h"
+#include "common/base/hash_table.h"
 #include "common/base/log.h"
 #include "libdfw/model/vports/tag_syntax.h"
 #include "libdfw/model/vports/vport.h"
@@ -20,6 +22,7 @@ struct asset_reader {
 	const char *file;
 	const struct asset_columns *columns;
 	const struct table_row *row;
+	bool is_rvtools;
 	struct string_set found;	/* the wanted columns that some row has */
 	struct string_set used;		/* the rows' own members, as they spell them */
 	struct string_set used_in_part; /* those of them that are objects with further members */
@@ -315,6 +318,10 @@ static int read_plain_column(struct asset_reader *reader, const char *column, st
 		return read_asset_addresses(reader, column, asset);
 	if (!reader->columns->network && is_column("network", column))
 		return read_single_cell(reader, column, &asset->network);
+	if (is_column("nics", column) && json_is_array(value)) {
+		asset->is_from_hypervisor = true;
+		return 0;
+	}
 	if (is_column("tags", column))
 		return read_whole_tags(reader, column, value, asset);
 	if (column[strspn(column, PLAIN_KEY)] || json_is_object(value))
@@ -385,6 +392,7 @@ static int read_asset(struct asset_reader *reader, const struct string_list *wan
 		return refuse_row(reader, "the row has no name in the column \"%.64s\"; see --name",
 				  name_column(columns));
 	asset->line = reader->row->line;
+	asset->uuid = json_text(reader->row->cells, "VM UUID");
 	if (columns->network)
 		r = read_single_cell(reader, columns->network, &asset->network);
 	for (size_t i = 0; i < columns->ips.nr && r == 0; i++)
@@ -393,8 +401,12 @@ static int read_asset(struct asset_reader *reader, const struct string_list *wan
 		r = read_asset_tag(reader, &columns->tags.items[i], false, asset);
 	for (size_t i = 0; i < columns->lists.nr && r == 0; i++)
 		r = read_asset_tag(reader, &columns->lists.items[i], true, asset);
-	if (r == 0 && !columns->tags.nr && !columns->lists.nr)
+	if (r == 0 && !columns->tags.nr && !columns->lists.nr && !reader->is_rvtools)
 		r = read_plain_columns(reader, wanted, asset);
+	asset->is_from_hypervisor |= reader->is_rvtools;
+	/* A hypervisor knows no address of a stopped VM, which still has those that it had. */
+	if (asset->is_from_hypervisor && !asset->ips.nr)
+		asset->has_ips = false;
 	return r;
 }
 
@@ -418,6 +430,44 @@ static struct string_list list_unused(struct asset_reader *reader, const struct 
 	return unused;
 }
 
+static bool have_equal_tags(const struct asset *a, const struct asset *b)
+{
+	list_for_each (tag, &a->tags)
+		if (!streq(tag->value, string_map_get(&b->tags, tag->key)))
+			return false;
+	return a->tags.nr == b->tags.nr;
+}
+
+/* Whether the rows describe two NICs of one VM. Otherwise a name that is repeated is an error. */
+static bool is_further_nic(const struct asset *first, const struct asset *asset)
+{
+	const bool has_other_address =
+		asset->ips.nr && !string_list_has(&first->ips, asset->ips.items[0]);
+
+	return (has_other_address || asset->is_from_hypervisor) && have_equal_tags(first, asset) &&
+	       streq(first->network, asset->network) && streq(first->uuid, asset->uuid);
+}
+
+static void join_nics(struct arena *arena, struct assets *assets)
+{
+	struct hash_table by_name = {};
+	size_t nr = 0;
+
+	list_for_each (asset, assets) {
+		struct asset *first = hash_table_find_name(&by_name, asset->name);
+
+		if (!first || !is_further_nic(first, asset)) {
+			assets->items[nr] = *asset;
+			hash_table_add_name(arena, &by_name, asset->name, &assets->items[nr++]);
+			continue;
+		}
+		list_for_each (ip, &asset->ips)
+			string_list_add(arena, &first->ips, *ip);
+		first->has_ips |= asset->has_ips;
+	}
+	assets->nr = nr;
+}
+
 static int read_assets(struct asset_reader *reader, const struct table_rows *rows,
 		       struct assets *assets)
 {
@@ -437,18 +487,24 @@ static int read_assets(struct asset_reader *reader, const struct table_rows *row
 	list_for_each (column, &wanted)
 		if (!dict_has(&reader->found, *column))
 			return refuse_row(reader, "no row has the column \"%.64s\"", *column);
-	assets->unused = list_unused(reader, rows);
+	if (!reader->is_rvtools)
+		assets->unused = list_unused(reader, rows);
+	join_nics(reader->arena, assets);
 	return 0;
 }
 
 int assets_read(struct arena *arena, const char *file, const char *text, size_t bytes,
 		const struct asset_columns *columns, struct assets *assets)
 {
-	struct asset_reader reader = {arena, file, .columns = columns};
+	struct asset_columns chosen = *columns;
+	struct asset_reader reader = {arena, file, .columns = &chosen};
 	struct table_rows rows;
 	int r = table_file_read(arena, file, text, bytes, string_or(columns->name, "name"), &rows);
 
 	*assets = (struct assets){};
+	reader.is_rvtools = r == 0 && rvtools_is_sheet(&rows);
+	if (reader.is_rvtools)
+		rvtools_prepare(arena, &rows, &chosen);
 	if (r == 0)
 		r = read_assets(&reader, &rows, assets);
 	dict_clear(&reader.found);

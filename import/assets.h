@@ -30,6 +30,9 @@ struct asset {
 	bool has_ips;		/* the row has a cell for addresses, perhaps an empty one */
 	struct string_list ips; /* without the lengths of their subnets */
 	const char *network;	/* NULL: the row has no such cell */
+	const char *uuid;	/* tells two VMs of one name apart; may be NULL */
+	/* It is a row of RVTools or of `import nsx`, and so may lack addresses. */
+	bool is_from_hypervisor;
 };
 
 struct assets {
@@ -37,7 +40,8 @@ struct assets {
 	struct string_list unused; /* the columns from which nothing was taken */
 };
 
-/* Reads a file as table_file_read() does. The result is in the arena. Returns 0, or -EINVAL by
+/* Reads a file as table_file_read() does, and joins the rows of a VM's NICs.
+ * The result is in the arena. Returns 0, or -EINVAL by
  * fail() with `file` and the line. */
 int assets_read(struct arena *arena, const char *file, const char *text, size_t bytes,
 		const struct asset_columns *columns, struct assets *assets);

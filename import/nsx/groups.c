@@ -150,7 +150,8 @@ static bool add_path(struct group_work *work, const char *path, json_t *members)
 	return true;
 }
 
-/* NSX keeps the id of a deleted VM in its groups, and ignores it. */
+/* NSX keeps the id of a deleted VM in its groups. If that VM has moved to dfw, an earlier inventory
+ * has given it that id as a tag. */
 static bool add_static_member(struct group_work *work, const char *id, json_t *members)
 {
 	struct nsx_writer *writer = work->writer;
@@ -158,12 +159,17 @@ static bool add_static_member(struct group_work *work, const char *id, json_t *m
 		hash_table_find_name(&writer->export.vms_by_id, string_or(id, ""));
 
 	work->group->selects_vms = true;
-	if (vm)
+	if (vm) {
 		nsx_add_vm(writer, vm->name, members);
-	else if (writer->export.lists_vms)
-		diagnose(writer->firewall, RANK_NOTE, work->place,
-			 "its member %s is not in the list of VMs", string_or(id, "?"));
-	return vm || writer->export.lists_vms;
+		return true;
+	}
+	if (!id || !writer->export.lists_vms)
+		return false;
+	json_array_append_new(
+		members, tag_operand(NSX_TAG_ID, nsx_spell_value(&writer->firewall->arena, id)));
+	diagnose(writer->firewall, RANK_NOTE, work->place,
+		 "its member %s is not in the list of VMs", id);
+	return true;
 }
 
 static bool add_address(struct group_work *work, const char *text, json_t *members)

@@ -78,12 +78,20 @@ void nsx_diagnose_vms(const struct nsx_export *export, bool by_name)
 static char *inventory_row(const struct nsx_export *export, const struct nsx_vm *vm,
 			   const char *name)
 {
-	const struct string_map tags = nsx_tags_of(export, vm);
-	_cleanup_json_ json_t *row = json_pack("{s:s, s:o, s:o, s:o}", "name", name, "macs",
-					       record_encode(string_list, &vm->macs), "ips",
-					       record_encode(string_list, &vm->ips), "tags",
-					       record_encode(string_map, &tags));
+	struct arena *arena = &export->firewall->arena;
+	const char *id = json_text(vm->json, "external_id");
+	struct string_map tags = nsx_tags_of(export, vm);
+	_cleanup_json_ json_t *row = NULL;
+	json_t *nics = json_array();
 
+	if (id)
+		*list_push(arena, &tags) =
+			(struct string_entry){NSX_TAG_ID, nsx_spell_value(arena, id)};
+	list_for_each (mac, &vm->macs)
+		json_array_append_new(nics, json_pack("{s:s}", "mac", *mac));
+	row = json_pack("{s:s, s:o, s:o, s:o}", "name", name, "nics", nics, "ips",
+			record_encode(string_list, &vm->ips), "tags",
+			record_encode(string_map, &tags));
 	return must_have(json_dumps(row, JSON_COMPACT));
 }
 

@@ -10,6 +10,7 @@
 /* The tags for what NSX knows of a VM beside its own tags. */
 #define NSX_TAG_SEGMENT	 "nsx:segment"
 #define NSX_TAG_PROJECT	 "nsx:project"
+#define NSX_TAG_ID	 "nsx:id"
 #define NSX_TAG_OS	 "nsx:os"
 #define NSX_TAG_COMPUTER "nsx:computer"
 /* The value of a tag without a scope, and of a scope without a tag. */

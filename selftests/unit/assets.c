@@ -70,6 +70,16 @@ static const struct {
 	 "name,app,env\na,web,\nb, db ,prod\n", "", "2:a app=web -env 3:b app=db env=prod"},
 	{"a spreadsheet has a mark, semicolons and empty rows",
 	 "\xef\xbb\xbfName;app;\r\n\r\na;'x, y';\r\n;;\r\n", "", "3:a app=x, y"},
+	{"the rows of a VM's NICs are joined",
+	 "name,ip,app\na,10.0.0.1,x\nb,10.0.0.2,y\na,10.1.0.1,x", "",
+	 "2:a app=x 10.0.0.1 10.1.0.1 3:b app=y 10.0.0.2"},
+	{"rows that disagree stay apart", "name,ip,app\na,10.0.0.1,x\na,10.1.0.1,y", "",
+	 "2:a app=x 10.0.0.1 3:a app=y 10.1.0.1"},
+	{"a sheet of RVTools has templates, stopped VMs and names with blanks",
+	 "VM;Powerstate;Template;Folder;IPv4 Address;IPv6 Address\n"
+	 "Web 1;poweredOn;False;p;10.0.0.1;fe80::1, fd00::1\nWeb 1;poweredOn;False;p;10.1.0.1;\n"
+	 "gold;poweredOff;True;t;;\nold;poweredOff;False;p;unknown;",
+	 "tag:folder=Folder", "2:Web_1 folder=p 10.0.0.1 fd00::1 10.1.0.1 5:old folder=p"},
 	{"tabs separate cells", "name\tapp\tenv\na\t\tx", "", "2:a -app env=x"},
 	{"addresses, networks and whole tags have their columns",
 	 "name,IP,network,tags\na,'10.0.0.5/24, FD00::1/64 10.0.0.5',acme,'x=1,y=2'", "",

@@ -50,7 +50,8 @@ struct vm_import {
 	struct hash_table assets_by_id; /* the row for each VM or machine */
 	size_t nr_errors;
 	size_t nr_vms_with_addresses;
-	struct string_list kept_tags; /* the platforms' tags whose cells are empty */
+	struct string_list kept_tags;	    /* the platforms' tags whose cells are empty */
+	struct string_list without_address; /* the VMs of another hypervisor that are left out */
 	struct vm_set_arguments vms;
 	struct imported_assets result;
 };
@@ -274,6 +275,8 @@ static void plan_machine(struct vm_import *import, struct asset *asset)
 			     asset->name, alike->name);
 	else if (!given(import->call, "--outside"))
 		refuse_asset(import, asset, "there is no VM \"%.80s\"", asset->name);
+	else if (!exists && !asset->ips.nr && asset->is_from_hypervisor)
+		*list_push(arena, &import->without_address) = asset->name;
 	else if (!exists && !asset->ips.nr)
 		refuse_asset(import, asset,
 			     "there is no VM \"%.80s\", and a machine outside needs an address",
@@ -316,6 +319,11 @@ static enum exit_status plan_import(struct vm_import *import, const struct asset
 		*list_push(arena, notes) =
 			arena_printf(arena, "these columns are not used: %s",
 				     strings_joined(arena, &assets->unused, ", "));
+	if (import->without_address.nr)
+		*list_push(arena, notes) = arena_printf(
+			arena, "no rule knows these %zu VMs, since they have no address: %.400s",
+			import->without_address.nr,
+			strings_joined(arena, &import->without_address, ", "));
 	if (import->kept_tags.nr)
 		*list_push(arena, notes) =
 			arena_printf(arena, "an empty cell does not remove a platform's tag: %s",

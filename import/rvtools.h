@@ -1,0 +1,15 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_RVTOOLS_H
+#define IMPORT_RVTOOLS_H
+
+/* The sheets vInfo and vNetwork that RVTools saves of a vSphere, as an inventory. */
+
+#include "import/assets.h"
+
+/* Whether the rows are such a sheet. */
+bool rvtools_is_sheet(const struct table_rows *rows);
+/* Drops the templates, spells the names as dfw does, and removes what is no address of a VM. Fills
+ * in those of the columns that the user has not chosen. */
+void rvtools_prepare(struct arena *arena, struct table_rows *rows, struct asset_columns *columns);
+
+#endif
