@@ -41,11 +41,26 @@ const withoutEmpty = values =>
 
 // Runs an operation, and returns {result, missing}. Empty arguments are left out, and a Date is
 // sent as its age in milliseconds.
-export function call(name, values = {}, signal) {
+function ask(name, values, signal) {
   const body = withoutEmpty(values);
   for (const [key, value] of Object.entries(body))
     if (value instanceof Date) body[key] = Math.max(1, Date.now() - value);
   return request(`operations/${name}`, body, signal);
+}
+
+const WAIVABLE = ['lost-denial', 'void-denial'];
+
+// Like ask(). If the check of denials refuses, the user decides whether that is meant.
+export async function call(name, values = {}, signal) {
+  const force = values.force ?? [];
+  try {
+    return await ask(name, values, signal);
+  } catch (error) {
+    if (!WAIVABLE.includes(error.code) || force.includes(error.code)) throw error;
+    error.message = error.message.replace(/ \(--before \S+\)|[,;][^,;]* give --force=\S+.*/g, '');
+    if (!confirm(`${error.message}\n\nMake the change anyway?`)) throw error;
+    return call(name, {...values, force: [...force, error.code]}, signal);
+  }
 }
 
 // The queries that the page shows now, by their operation and arguments.
@@ -58,7 +73,7 @@ async function load(entry) {
   entry.turn = turn;
   entry.due = Infinity;
   const signal = entry.live ? AbortSignal.timeout(TIMEOUT_MS) : undefined;
-  const reply = await call(entry.name, entry.values, signal).catch(error => ({error}));
+  const reply = await ask(entry.name, entry.values, signal).catch(error => ({error}));
   if (turn !== entry.turn) return;
   const now = performance.now();
   Object.assign(entry, {error: null, missing: null}, reply, {loading: false});

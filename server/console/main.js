@@ -18,7 +18,7 @@ import {policyView} from './policy.js';
 import {reportView} from './report.js';
 import {WAIT_MS, applied} from './review.js';
 import {vmsView} from './vms.js';
-import {count} from './words.js';
+import {count, userName} from './words.js';
 
 // The title of each view, its function, and the operation that a user needs for it.
 const VIEWS = new Map(
@@ -97,7 +97,13 @@ function countdown({result: status, at}) {
         `The policy of generation ${status.went_back_to} is active again.`,
     );
   if (!status?.confirm_left_s) return null;
-  const run = name => async () => applied(await call(name, {wait_ms: WAIT_MS}));
+  const owner = status.unconfirmed_by && userName(status.unconfirmed_by);
+  const isForeign = owner && owner !== session.me.name;
+  // Both buttons act on this countdown or not at all.
+  const run = name => async () => applied(await call(name, {countdown: tried, wait_ms: WAIT_MS}));
+  const keep = () =>
+    (!isForeign || confirm(`Generation ${tried} is a change of ${owner}. Confirm it?`)) &&
+    run('policy-confirm')();
   return h(
     'div.banner.warn.countdown',
     h(
@@ -107,9 +113,14 @@ function countdown({result: status, at}) {
       ' unless you confirm. ',
       h('a', {href: '#drops?last=5m'}, 'Check the drops'),
       ' first.',
+      isForeign && [
+        ' It is ',
+        h('a', {href: `#policy?tab=history&generation=${tried}`}, `a change of ${owner}`),
+        '.',
+      ],
     ),
     may('policy-confirm') && [
-      action('primary', 'Confirm', run('policy-confirm')),
+      action('primary', 'Confirm', keep),
       action('', 'Roll back now', run('policy-rollback')),
     ],
   );

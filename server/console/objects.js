@@ -19,13 +19,13 @@ import {action, facts, field, may, more, most, panel, table, to} from './parts.j
 import {changeDraft} from './review.js';
 import {count} from './words.js';
 
-let opened = null; // the values of the form, and {kind, verb, followed}
+let opened = null; // the values of the form, and {kind, verb, followed, original}
 
 export const isOpen = (kind, name, tier) =>
   opened?.kind === kind && opened.name === name && opened.tier === tier;
 
 export function openObject(kind, object) {
-  opened = {kind, verb: 'replace', ...object, newName: object.name, typed: {}};
+  opened = {kind, verb: 'replace', ...object, newName: object.name, typed: {}, original: object};
   redraw();
 }
 
@@ -100,19 +100,49 @@ function controls(outline) {
   ];
 }
 
-function contents() {
-  if (opened.kind === 'tier') return {value: picked(opened, 'applied_to').join(', ') || null};
-  if (opened.kind !== 'rule') return {members: picked(opened, 'members')};
-  const names = ['from', 'to', 'same', 'different', 'service', 'applied_to'];
-  const lists = names.map(name => [name, picked(opened, name)]);
-  return {value: ruleText({...opened, ...Object.fromEntries(lists)})};
+const LISTS = ['from', 'to', 'same', 'different', 'service', 'applied_to', 'members'];
+const SINGLES = ['action', 'direction', 'options', 'comment', 'log', 'disabled'];
+
+function presentObject(outline) {
+  const {kind, tier, name} = opened;
+  if (kind === 'rule') return rulesByName(outline).get(`${tier}/${name}`);
+  return outline[`${kind}s`].find(object => object.name === name);
+}
+
+// Returns the object as it is now, with the user's edits. Throws if somebody else has changed the
+// same field since the form was opened.
+function merged(outline) {
+  const {original, verb, name} = opened;
+  const present = verb === 'add' ? original : presentObject(outline);
+  if (!present) throw new Error(`Somebody has deleted or renamed ${name} meanwhile.`);
+  const result = {...present};
+  for (const key of [...LISTS.filter(list => list in original), ...SINGLES]) {
+    const mine = LISTS.includes(key) ? picked(opened, key) : opened[key];
+    const same = (a, b) => JSON.stringify(a || null) === JSON.stringify(b || null);
+    if (same(mine, original[key])) continue;
+    if (same(present[key], original[key]) || same(present[key], mine)) result[key] = mine;
+    else if (key === 'members') result[key] = mergedMembers(original[key], present[key], mine);
+    else throw new Error(`Somebody has changed "${key}" of ${name} meanwhile. Open it again.`);
+  }
+  return result;
+}
+
+const mergedMembers = (original, present, mine) => [
+  ...present.filter(one => mine.includes(one) || !original.includes(one)),
+  ...mine.filter(one => !original.includes(one) && !present.includes(one)),
+];
+
+function contents(object) {
+  if (opened.kind === 'tier') return {value: object.applied_to.join(', ') || null};
+  if (opened.kind !== 'rule') return {members: object.members};
+  return {value: ruleText(object)};
 }
 
 function editForm(policy, outline) {
   const {kind, verb, tier} = opened;
   const save = async () => {
     const object = {kind, tier, name: opened.name.trim(), before: opened.before || null};
-    const changes = [{...object, verb, ...contents()}];
+    const changes = [{...object, verb, ...contents(merged(outline))}];
     if (verb === 'replace' && object.before) changes.push({...object, verb: 'move'});
     if (verb === 'replace' && opened.newName.trim() !== object.name)
       changes.push({...object, verb: 'rename', to_name: opened.newName.trim()});

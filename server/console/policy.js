@@ -50,7 +50,8 @@ const historyTab = values =>
           h('b', row.appliedAs && `${row.appliedAs}–`, row.generation),
           ' ',
           row.generation === active && badge('active'),
-          row.went_back && badge(`${row.unconfirmed ?? ''} not confirmed`.trim(), 'warn'),
+          (row.went_back || row.not_confirmed) &&
+            badge(`${row.unconfirmed ?? ''} not confirmed`.trim(), 'warn'),
         ],
         Applied: row => row.applied_at && time(row.applied_at),
         By: row => [
@@ -110,22 +111,21 @@ function changeOf(generation, policy) {
 function generationPanel({generation: number, part, back}, status) {
   const generation = Number(number);
   // A rollback has no countdown, whose expiry would bring the unwanted policy back.
-  const rollBack = () =>
-    applyForm(
-      `Roll back to generation ${generation}`,
-      'policy-rollback',
-      {generation, part},
-      {countdown: false},
-    );
+  const rollBack = values =>
+    applyForm(`Roll back to generation ${generation}`, 'policy-rollback', values, {
+      countdown: false,
+    });
+  const reviewRollback = (active, policy) => {
+    const values = {generation, part, base: active.generation};
+    return review(withPart(active, policy, part), () => rollBack(values), values);
+  };
   const mayReturn = generation !== inForce(status) && may('policy-rollback');
   return panel(
     `${back && mayReturn ? 'Rollback to generation' : 'Generation'} ${generation}`,
     () => change({generation: null, part: null, back: null}),
     answer(query('policy-text', {generation}, {live: false}), policy => [
       back && mayReturn
-        ? answer(activePolicy(), active =>
-            review(withPart(active, policy, part), rollBack, {generation, part}),
-          )
+        ? answer(activePolicy(), active => reviewRollback(active, policy))
         : [
             // The changes load later, and would push a button below them from under the pointer.
             mayReturn &&

@@ -396,7 +396,9 @@ function draftSteps(check, status) {
       textDiff(draft.original, draft.files),
       discard,
     ];
-  const edited = {...texts(draft), base: draft.base};
+  // A draft that is made from an unconfirmed text must not bring it back after its deadline.
+  const countdown = status?.confirm_left_s ? (status.unconfirmed ?? status.generation) : null;
+  const edited = {...texts(draft), base: draft.base, countdown};
   if (reviewed === draft && check.loading) return answer(check);
   if (reviewed === draft && check.result?.valid)
     return review(draft, () =>
