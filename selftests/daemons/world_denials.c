@@ -9,6 +9,9 @@
  *   - A quarantine closes its VM and any new NIC of it, and an ended one does not return.
  *   - No packet passes that the assertion describes, if `policy test` says that it holds.
  *
+ * Two operators also run routine commands that know nothing of the denials, even while a dfwd is
+ * stopped. None is forced, so each must be refused or harmless.
+ *
  * Some steps also judge an exit status: an incident stops no change, `unblock` does not succeed in
  * vain, and --force waives no more than it says.
  *
@@ -56,12 +59,13 @@ enum port {
 	ACME_BANNED_PORT,
 	VENDOR_PORT,
 	FOLLOWER_PORT,
+	MACHINE_PORT,
 	FIRST_RULE_PORT = 7100,
 };
 
 /* ---- The model ------------------------------------------------------------------------------- */
 
-enum kind { RULE, ACME_RULE, RULE_FOR_ACME, BAN, ACME_BAN, BLOCK, KINDS };
+enum kind { RULE, ACME_RULE, RULE_FOR_ACME, BAN, ACME_BAN, BLOCK, LOADED, FED, MACHINE, KINDS };
 enum part { OPERATORS, ACMES, PARTS, NO_PART = PARTS };
 #define SLOTS 3 /* denials of each kind */
 
@@ -77,6 +81,9 @@ static const struct {
 	[BAN] = {"the operator's ban", NO_PART, "banned", BANNED_PORT},
 	[ACME_BAN] = {"acme's ban", NO_PART, "acme-banned", ACME_BANNED_PORT},
 	[BLOCK] = {"the block", NO_PART, "dfw-blocked", OPEN_PORT},
+	[LOADED] = {"the file's block", NO_PART, "dfw-blocked", OPEN_PORT},
+	[FED] = {"the feed's ban", NO_PART, "banned@intel", BANNED_PORT},
+	[MACHINE] = {"the machine's tag", NO_PART, "rogues", MACHINE_PORT},
 };
 
 static struct denial {
@@ -84,6 +91,7 @@ static struct denial {
 	int slot;
 	unsigned int hosts; /* that must enforce it; none: it is lifted */
 	int made_on;
+	bool may_be_in_file; /* otherwise only an edit has made the rule */
 } denials[KINDS * SLOTS];
 
 #define EACH_DENIAL(one) \
@@ -358,6 +366,7 @@ static bool tenant_calls(int h, const char *tier, const char *operation, json_t 
 
 #define SHARED	  "group shared-lan { 10.9.0.0/16 }\n"
 #define BANS	  "group banned { }\n"
+#define ROGUES	  "group trusted { }\ngroup rogues { tag role=rogue, not trusted }\n"
 #define BAN_RULE  "ban: drop in from banned service tcp 7003\n"
 #define ASSERTION "assert drop from tag env=test to tag env=prod service tcp 7001, udp 7001\n"
 #define ACME_TIER "tier acme applied-to tag app=acme { }\n"
@@ -367,21 +376,30 @@ static bool tenant_calls(int h, const char *tier, const char *operation, json_t 
 	"ban: drop in from acme-banned service tcp 7004\n"             \
 	"vendor: allow in service tcp 7005 for 1s\nno-vendor: drop in service tcp 7005\n}\n"
 
-/* Returns the operator's file, with the rules that this host has. */
-static const char *site_of(int h)
+/* Returns the operator's file, with the rules that this host has, or only those of earlier files. */
+static const char *file_of(int h, bool saves_edits)
 {
 	const char *rules = "";
 
 	EACH_DENIAL(denial)
-	if (denial->kind == RULE && denial->hosts & BIT(h))
+	if (denial->kind == RULE && denial->hosts & BIT(h) &&
+	    (saves_edits || denial->may_be_in_file)) {
 		rules = text("%s%s\n", rules, rule_of(denial));
-	return text("default allow\n" SHARED BANS "tier infra {\n"
+		denial->may_be_in_file = true;
+	}
+	return text("default allow\n" SHARED BANS ROGUES "tier infra {\n"
+		    "rogue: drop in from rogues service tcp 7007\n"
 		    "isolate: drop from tag env=test to tag env=prod service tcp 7001, udp 7001\n"
 		    "by-name: drop in from vport vm4, vport vm5 service tcp 7002\n" BAN_RULE
 		    "%s}\n" ACME_TIER "tier bolt applied-to tag app=bolt { }\n"
 		    "tier late { lan: allow from 10.0.0.0/8 to 10.0.0.0/8 service tcp 7001, "
 		    "udp 7001 }\n" ASSERTION,
 		    rules);
+}
+
+static const char *site_of(int h)
+{
+	return file_of(h, true);
 }
 
 static const char *replaced(const char *whole, const char *old, const char *new)
@@ -420,9 +438,43 @@ static struct denial *draw_denial(void)
 	for (;;) {
 		struct denial *denial = &denials[below(ARRAY_SIZE(denials))];
 
+		/* A whole list, or a machine, is written from what its author knows. */
+		if (denial->kind >= LOADED && away >= 0)
+			continue;
 		if (has_acme_written || (denial->kind != ACME_RULE && denial->kind != ACME_BAN))
 			return denial;
 	}
+}
+
+/* Returns the list of a file or a feed, in which `changed` is turned over. It may be NULL. */
+static json_t *list_of(enum kind kind, const struct denial *changed)
+{
+	json_t *list = json_pack("[s]", "192.0.2.1");
+
+	EACH_DENIAL(denial)
+	if (denial->kind == kind && (denial->hosts != 0) != (denial == changed))
+		json_array_append_new(list, json_sprintf("10.77.0.%d", peer_of(denial)));
+	return list;
+}
+
+/* The second operator uses the API. Takes the reference of `arguments`. */
+static bool colleague_calls(int h, const char *operation, json_t *arguments)
+{
+	const struct api_user user = {.name = "bob", .role = USER_OPERATOR, .id = "bob"};
+	_cleanup_json_ json_t *reply = NULL;
+
+	on(h);
+	access_call(&(struct dfw_context){.instance = "t"}, &user, operation, arguments, &reply);
+	story = text("%s#     h%d: bob calls %s: %.80s\n", story, h, operation,
+		     json_text_or(reply, "error", "done"));
+	return json_object_get(reply, "result");
+}
+
+static bool replaces_list(int h, enum kind kind, const struct denial *changed)
+{
+	return colleague_calls(h, "group-add",
+			       json_pack("{s:s, s:o, s:b}", "name", kinds[kind].group, "members",
+					 list_of(kind, changed), "replace", true));
 }
 
 static bool changes(const struct denial *denial, int h, bool adds)
@@ -431,6 +483,8 @@ static bool changes(const struct denial *denial, int h, bool adds)
 	const char *tier = denial->kind == RULE ? "infra" : "acme";
 	const char *name = text("%s/r%u", tier, port_of(denial));
 
+	if (adds)
+		denials[denial - denials].may_be_in_file = false;
 	switch (denial->kind) {
 	case ACME_RULE:
 		if (adds)
@@ -440,6 +494,14 @@ static bool changes(const struct denial *denial, int h, bool adds)
 		return tenant_calls(h, tier, "rule-del", json_pack("{s:s}", "rule", name));
 	case BLOCK:
 		return runs(h, "%s %s", adds ? "block" : "unblock", peer);
+	case LOADED:
+	case FED:
+		return replaces_list(h, denial->kind, denial);
+	case MACHINE:
+		if (adds)
+			return runs(h, "machine add m%d --ip %s --tag role=rogue", denial->slot,
+				    peer);
+		return runs(h, "machine del m%d --force=lost-denial", denial->slot);
 	case BAN:
 	case ACME_BAN:
 		return runs(h, "group %s %s %s%s", adds ? "add" : "del", kinds[denial->kind].group,
@@ -555,6 +617,7 @@ static bool stage(int h)
 	poll(NULL, 0, SPREAD_MS);
 	if (one_in(4) || !runs(h, "stage promote"))
 		return must_run(h, "stage discard");
+	denial->may_be_in_file = true;
 	denial->hosts = BIT(h);
 	denial->made_on = h;
 	return true;
@@ -573,7 +636,7 @@ static bool err(int h)
 		return false;
 	if (one_in(2))
 		wrong = replaced(replaced(site, BANS, ""), BAN_RULE, "");
-	if (!submits(h, lapses ? "apply --confirm 5s" : "apply", wrong))
+	if (!submits(h, text("apply --force=lost-denial%s", lapses ? " --confirm 5s" : ""), wrong))
 		return true;
 	poll(NULL, 0, SPREAD_MS);
 	if (one_in(3))
@@ -883,6 +946,135 @@ static bool keep_a_flow(int h)
 	expect(!segment_passes(test, prod, data) || !assertion_holds(),
 	       "the assertion holds beside a kept flow");
 	return must_run(h, "flow kill --port %d", BY_TAG_PORT);
+}
+
+/* ---- Routine commands, which name no denial and force nothing -------------------------------- */
+
+static void applies_old_file(int h)
+{
+	static unsigned int night;
+	const char *file = text("%s# night %u\n", file_of(h, false), ++night);
+
+	if (one_in(3)) {
+		colleague_calls(h, "policy-apply", json_bundle("p.dfw", json_string(file)));
+	} else if (one_in(2)) {
+		submits(h, "apply", file);
+	} else if (submits(h, "stage", file) && !runs(h, "stage promote")) {
+		runs(h, "stage discard");
+	}
+}
+
+static void reloads_lists(int h)
+{
+	replaces_list(h, one_in(2) ? LOADED : FED, NULL);
+	runs(h, "group add banned --replace 192.0.2.%u", 1 + below(9));
+}
+
+static void retags(int h)
+{
+	const int vm = TEST_VM + (int)below(2);
+
+	on(h);
+	if (one_in(3))
+		runs(h, "vport set vm%d --tag env=dev", vm);
+	else if (one_in(2) && writes(POLICY_FILE, text("name,env\nvm%d,dev\n", vm)))
+		runs(h, "vm import " POLICY_FILE);
+	else
+		colleague_calls(h, "vm-set",
+				json_pack("{s:s, s:{s:n}}", "name", text("vm%d", vm), "tag_changes",
+					  "env"));
+}
+
+static void tidies_machines(int h)
+{
+	const struct denial *denial = &denials[MACHINE * SLOTS + below(SLOTS)];
+
+	if (!denial->hosts)
+		return;
+	if (one_in(3))
+		runs(h, "machine del m%d", denial->slot);
+	else if (one_in(2))
+		runs(h, "machine set m%d --tag role=printer", denial->slot);
+	else
+		runs(h, "group add trusted 10.77.0.%d/30", peer_of(denial) & ~3);
+}
+
+static void allows_first(int h)
+{
+	const struct denial *denial = &denials[RULE * SLOTS + below(SLOTS)];
+	const char *rule = text("allow in service tcp %u", port_of(denial));
+
+	if (denial->hosts)
+		colleague_calls(h, "rule-add",
+				json_pack("{s:s, s:b}", "rule", rule, "first", true));
+}
+
+static void renames_group(int h)
+{
+	const char *site = replaced(replaced(site_of(h), "group banned", "group barred"),
+				    "from banned", "from barred");
+	bool has_members = false;
+
+	EACH_DENIAL(denial)
+	has_members |= (denial->kind == BAN || denial->kind == FED) && denial->hosts;
+	if (has_members)
+		submits(h, "apply", site);
+}
+
+static void run_routine(int h)
+{
+	static void (*const commands[])(int h) = {applies_old_file, applies_old_file, reloads_lists,
+						  retags,	    tidies_machines,  allows_first,
+						  renames_group};
+
+	commands[below(ARRAY_SIZE(commands))](h);
+}
+
+/* A cut-off host cannot know what the other side denies, so these wait for a calm cluster. */
+static bool do_routine(int h)
+{
+	if (!is_calm())
+		return false;
+	for (int i = 0; i < 4; i++)
+		run_routine(h);
+	return true;
+}
+
+/* One operator adds a rule. The other at once applies an old file on another host, or rolls back. */
+static bool cross(int h)
+{
+	struct denial *denial = &denials[RULE * SLOTS + below(SLOTS)];
+	const int other = (int)below(HOSTS);
+
+	if (!is_calm() || denial->hosts || !(members & BIT(other)) || !changes(denial, h, true))
+		return false;
+	denial->hosts = BIT(h);
+	denial->made_on = h;
+	if (one_in(3))
+		colleague_calls(h, "policy-rollback", json_object());
+	else
+		submits(other, "apply", text("%s# crossed\n", file_of(h, false)));
+	return true;
+}
+
+static bool stop_dfwd(int h)
+{
+	if (!is_calm())
+		return false;
+	on(h);
+	dfwd_end(SIGKILL);
+	check_host(h);
+	for (int i = 0; i < 3; i++) {
+		const int other = (int)below(HOSTS);
+
+		if (members & BIT(other))
+			run_routine(other);
+	}
+	check_host(h);
+	on(h);
+	CHECK(dfwd_start());
+	poll(NULL, 0, 5000);
+	return true;
 }
 
 /* ---- Steps of followers ---------------------------------------------------------------------- */
@@ -1268,9 +1460,10 @@ static bool leave(int h)
 	members &= ~BIT(h);
 	spread(SPREAD_MS);
 	expect(with_ca & members || reports(other, "no-ca"), "there is no CA, in silence");
-	expect(runs(other, "rule add --tier late allow in service tcp %u", 9000 + below(1000)) ||
-		       reports(other, "no-writer"),
-	       "there is no writer, in silence");
+	if (runs(other, "rule add --tier late probe: allow in service tcp 9000"))
+		must_run(other, "rule del late/probe");
+	else
+		expect(reports(other, "no-writer"), "there is no writer, in silence");
 	if (check_state.ok && CHECK(gets_ca(other)))
 		rejoin(h, other);
 	return true;
@@ -1279,7 +1472,7 @@ static bool leave(int h)
 /* ---- Drawing --------------------------------------------------------------------------------- */
 
 /* Each seed prefers the steps of one theme, so that they meet each other. */
-enum theme { POLICIES, FORKS, GUESTS, TRUST, ANSWERS, THEMES };
+enum theme { POLICIES, FORKS, GUESTS, TRUST, ROUTINE, ANSWERS, THEMES };
 
 #define STEP(function, ...) {function, #function, __VA_ARGS__}
 static const struct step {
@@ -1289,7 +1482,10 @@ static const struct step {
 	const char *operations; /* that it makes; "": it is an event, or a command for the CA */
 } steps[] = {
 	STEP(deny, BIT(ANSWERS) - 1, "rule-add group-add"),
-	STEP(deny, BIT(POLICIES), "rule-add group-add"),
+	STEP(deny, BIT(POLICIES) | BIT(ROUTINE), "rule-add group-add machine-add"),
+	STEP(do_routine, BIT(ROUTINE) | BIT(POLICIES), "policy-apply machine-set machine-del"),
+	STEP(cross, BIT(ROUTINE), "policy-apply policy-rollback"),
+	STEP(stop_dfwd, BIT(ROUTINE), ""),
 	STEP(lift, BIT(POLICIES), "rule-del group-del"),
 	STEP(deny_twice, BIT(FORKS), "rule-add"),
 	STEP(acme_begins, BIT(POLICIES), "policy-apply"),
@@ -1314,10 +1510,10 @@ static const struct step {
 	STEP(follower_writes, 0, "follower-write"),
 	STEP(cut_off, BIT(FORKS), "cluster-takeover"),
 	STEP(heal, BIT(FORKS) | BIT(TRUST) | BIT(ANSWERS), ""),
-	STEP(restart, BIT(TRUST), ""),
+	STEP(restart, BIT(TRUST) | BIT(ROUTINE), ""),
 	STEP(reboot, 0, ""),
 	STEP(back_up, 0, ""),
-	STEP(restore, BIT(TRUST), ""),
+	STEP(restore, BIT(TRUST) | BIT(ROUTINE), ""),
 	STEP(sign, BIT(TRUST), "cluster-reload"),
 	STEP(revoke_suspect, 0, ""),
 	STEP(use_two_cas, BIT(TRUST), ""),
@@ -1333,7 +1529,7 @@ static const struct {
 	 "stage-finish apply-here migrate-begin cluster-log-append host-flow-kill leave-now "
 	 "vm-set-here",
 	 "a drawn operation makes it as one of its own steps"},
-	{"machine-add machine-set machine-del machine-apply machine-write",
+	{"machine-apply machine-write",
 	 "it changes only the machines that it names; see world_machines.c"},
 	{"policy-edit", "it writes as policy-apply does"},
 	{"capture token-add token-revoke token-resume token-store token-drop vport-grant "
