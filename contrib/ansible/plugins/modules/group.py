@@ -27,6 +27,7 @@ options:
   comment:
     description: The reason, for the policy's history.
     type: str
+  force: {description: "The checks to waive, as a refusal names them.", type: list, elements: str}
   wait:
     description: Seconds until every active host must enforce the change.
     type: int
@@ -43,11 +44,13 @@ EXAMPLES = """
 def main():
     module = api_module(dict(name=dict(type="str", required=True), state=STATE,
                              members=dict(type="list", elements="str"), comment=dict(type="str"),
+                             force=dict(type="list", elements="str", default=[]),
                              wait=dict(type="int", default=30)),
                         required_if=[("state", "present", ["members"])])
     options = module.params
     ensure(module, "groups", dict(name=options["name"], members=options["members"]),
-           dict(comment=options["comment"], wait_ms=options["wait"] * 1000))
+           dict(comment=options["comment"], wait_ms=options["wait"] * 1000,
+                force=",".join(options["force"]) or None))
 
 
 if __name__ == "__main__":

@@ -22,6 +22,7 @@ options:
   comment:
     description: The reason, for the policy's history.
     type: str
+  force: {description: "The checks to waive, as a refusal names them.", type: list, elements: str}
   wait:
     description: Seconds until every active host must enforce the policy.
     type: int
@@ -52,6 +53,7 @@ def texts_of(policy):
 def main():
     module = api_module(dict(content=dict(type="str", required=True), comment=dict(type="str"),
                              includes=dict(type="dict", default={}),
+                             force=dict(type="list", elements="str", default=[]),
                              wait=dict(type="int", default=30)))
     options = module.params
     after = dict(options["includes"], **{MAIN: options["content"]})
@@ -62,7 +64,8 @@ def main():
     result = dict(changed=False)
     if before != after:
         answer = write(module, "policy", wanted, tag,
-                       dict(comment=options["comment"], wait_ms=options["wait"] * 1000))
+                       dict(comment=options["comment"], wait_ms=options["wait"] * 1000,
+                            force=",".join(options["force"]) or None))
         for warning in (answer.get("result") or {}).get("warnings", []):
             module.warn(warning)
         if module.check_mode:
