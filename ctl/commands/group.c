@@ -432,7 +432,8 @@ static const struct option_spec group_add_options[] = {
 		"remove the addresses after this time (10m, 2h); adding them again restarts the "
 		"time, but a permanent member stays permanent"),
 	{.name = "--replace",
-	 .help = "also remove the other addresses that --file or --replace has loaded; single "
+	 .help = "also remove the other addresses that --replace or the first --file has "
+		 "loaded; single "
 		 "entries stay, unless --force=lost-denial is given"},
 };
 

@@ -429,19 +429,40 @@ static int add_to_list(const struct dfw_context *context, struct arena *arena,
 	return r;
 }
 
+/* A group's first file begins its loaded list. A further one that does not replace it is somebody
+ * else's, such as an incident's, and must outlast the next replacement. */
+static bool is_first_file(const struct dfw_context *context, struct arena *arena,
+			  const char *loaded)
+{
+	const struct members_compare_arguments comparison = {
+		.change = {.name = loaded,
+			   .members = encode_prefixes(arena, &(struct prefix_list){}),
+			   .force = {CHECK_LOCKOUT | CHECK_LOST_DENIAL}},
+		.remove = true};
+	struct members_difference found;
+
+	if (!loaded || context->host)
+		return false;
+	if (operation_invoke(members_compare, context, arena, &comparison, &found) == 0)
+		return found.members == 0;
+	failure_forget();
+	return false;
+}
+
 static int add_members(const struct dfw_context *context, struct arena *arena,
 		       const struct group_add_arguments *arguments, struct members_result *result)
 {
 	struct members_change change = arguments->common.change;
 	const char *loaded = policy_members_loaded(arena, change.name);
-	const bool loads = (arguments->replace || arguments->from_file) && !arguments->exact &&
-			   !policy_members_feed(change.name);
+	bool loads = !arguments->exact && !policy_members_feed(change.name);
 	int r = given_reason_check(change.reason);
 
 	if (r < 0)
 		return r;
 	if (change.reason && prefix_list_packed(change.members) > MAX_WITH_REASON)
 		return fail_invalid("reason: can be given for at most %d members", MAX_WITH_REASON);
+	if (loads && !arguments->replace)
+		loads = arguments->from_file && is_first_file(context, arena, loaded);
 	if (loads && loaded)
 		change.name = loaded;
 	else if (loads && arguments->replace && !is_waived_by_name(change.force, CHECK_LOST_DENIAL))

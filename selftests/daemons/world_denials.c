@@ -376,7 +376,7 @@ static bool tenant_calls(int h, const char *tier, const char *operation, json_t 
 	"ban: drop in from acme-banned service tcp 7004\n"             \
 	"vendor: allow in service tcp 7005 for 1s\nno-vendor: drop in service tcp 7005\n}\n"
 
-/* Returns the operator's file, with the rules that this host has, or only those of earlier files. */
+/* Returns the operator's file, with this host's rules, or only those of earlier files. */
 static const char *file_of(int h, bool saves_edits)
 {
 	const char *rules = "";
@@ -1040,7 +1040,7 @@ static bool do_routine(int h)
 	return true;
 }
 
-/* One operator adds a rule. The other at once applies an old file on another host, or rolls back. */
+/* One operator adds a rule. The other at once applies an old file elsewhere, or rolls back. */
 static bool cross(int h)
 {
 	struct denial *denial = &denials[RULE * SLOTS + below(SLOTS)];

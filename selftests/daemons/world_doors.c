@@ -181,12 +181,12 @@ static void test_loaded_lists(const char *where)
 {
 	const char *replace = text("block %s --replace", where);
 
-	TEST(text("--replace %s replaces what files have loaded, and spares single entries", where))
+	TEST(text("--replace %s replaces the first file, and spares all else", where))
 	{
 		CHECK(enforces("default allow\n") && does(text("block %s 10.77.0.20", where)));
 		CHECK(loads(text("block %s", where), "10.77.0.21\n10.77.0.22\n",
 			    "3 blocked in total"));
-		CHECK(does(text("block %s 10.77.0.22", where)));
+		CHECK(loads(text("block %s", where), "10.77.0.22\n", "4 blocked in total"));
 		CHECK(loads(replace, "10.77.0.23\n10.77.0.24/31\n",
 			    "2 added, 2 removed, 4 in total"));
 		CHECK(!reaches(20, 1, 80) && reaches(21, 1, 80) && !reaches(22, 1, 80));

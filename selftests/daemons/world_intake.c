@@ -143,14 +143,15 @@ static void test_conflicts(void)
 		CHECK(does("group add a 10.77.0.60") && does("group del a 10.77.0.60"));
 		CHECK(ends_load() && reaches_on(0, 60, IN_A) && reaches_on(1, 60, IN_A));
 	}
-	TEST("a file with an address that a loading list removes keeps its place behind the list")
+	TEST("an addition to a list that is being replaced keeps its place; a block overtakes")
 	{
 		pid_t block;
 
 		begin_load(1, "block --replace", 2, "");
 		CHECK(does_at_first("block 10.77.0.55") && is_blocked_on_both(55) && is_loading());
-		CHECK(writes("/etc/dfw/short", "10.77.0.52\n"));
-		block = spawn_words("dfwctl", "block --file /etc/dfw/short", PRINTED_FILE);
+		on(0);
+		block = spawn_words("dfwctl", "group add dfw-blocked@dfw-file 10.77.0.52",
+				    PRINTED_FILE);
 		poll(NULL, 0, 1500);
 		CHECK(waitpid(block, &(int){0}, WNOHANG) == 0 && ends_load());
 		CHECK(await_printed(block) == 0 && is_blocked_on_both(52) &&

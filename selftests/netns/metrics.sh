@@ -59,6 +59,11 @@ counts() {
         metric "dfw_policy_generation $(generation)"
 }
 it "the metrics match dfwctl's counters" counts
+drifts() {
+    metric dfw_policy_drift 0 && ctl rule add edited: allow in service tcp 7 >/dev/null &&
+        metric dfw_policy_drift 1 && ctl rule del edited >/dev/null && metric dfw_policy_drift 0
+}
+it "the edits since the last file are counted" drifts
 states() {
     metric 'dfw_vport_attached{vport="vm1"} 1' && metric 'dfw_vport_enforced{vport="vm1"} 1' &&
         metric 'dfw_vport_attached{vport="off"} 0' && metric 'dfw_vport_enforced{vport="off"} 0'
