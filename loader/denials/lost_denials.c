@@ -3,7 +3,7 @@
 #include "loader/denials/lost_denials.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/model/policy/policy_members.h"
-#include "loader/denials/samples.h"
+#include "loader/denials/still_denied.h"
 #include "policy/compile/group_effect.h"
 
 #define NAMED_MAX 8
@@ -27,6 +27,8 @@ struct comparison {
 	bool ignores_catch_alls;
 	struct hash_table changed_keys; /* a tag's key -> the rows whose value changes */
 	uint64_t *lost, *named;
+	struct rule_list losers; /* the denials that lose a row */
+	bool ends_exclusion;
 	const char *lines;
 	size_t nr_lines;
 };
@@ -90,6 +92,12 @@ static void note_lost_rows(struct comparison *comparison, const struct rule *rul
 	const size_t nr = samples_stranger(&comparison->old_samples);
 	uint64_t *lost = comparison->lost;
 
+	if (next_set_bit(lost, 0, nr) >= nr)
+		return;
+	if (rule_denies(rule))
+		*list_push(&comparison->arena, &comparison->losers) = rule;
+	else
+		comparison->ends_exclusion = true;
 	for (size_t word = 0; word < comparison->before.words; word++) {
 		lost[word] &= ~comparison->named[word];
 		comparison->named[word] |= lost[word];
@@ -338,6 +346,10 @@ static int check_vports(const struct realised *realised, const struct proposed_c
 			compare_exclusions(&comparison, rule, &rule->to);
 		}
 	}
+	if (comparison.losers.nr && !comparison.ends_exclusion && !comparison.forgotten.nr &&
+	    still_denied(realised, &comparison.old_samples, &comparison.new_samples,
+			 &comparison.losers))
+		return 0;
 	if (change->leaves_cluster || change->forgets_host)
 		return refuse_losses(&comparison,
 				     "once these VMs are stopped or their addresses are blocked");

@@ -114,3 +114,22 @@ struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *befo
 		.predecessors = look_up_all(arena, &old_rules, new_hashes, after->nr_rules),
 	};
 }
+
+static bool ranges_overlap(const struct range_list *a, const struct range_list *b)
+{
+	for (size_t i = 0, k = 0; i < a->nr && k < b->nr;) {
+		if (a->items[i].high < b->items[k].low)
+			i++;
+		else if (b->items[k].high < a->items[i].low)
+			k++;
+		else
+			return true;
+	}
+	return false;
+}
+
+bool rule_pairs_share_service(const struct rule *a, const struct rule *b)
+{
+	return a->traffic->any || b->traffic->any ||
+	       ranges_overlap(&a->traffic->values, &b->traffic->values);
+}

@@ -7,6 +7,10 @@
 
 #include "policy/language/model.h"
 
+struct rule_list {
+	LIST_OF(const struct rule *);
+};
+
 /* Both arrays are indexed by a rule's `order`, and have NULL for a rule without a counterpart. */
 struct rule_pairs {
 	const struct rule **successors;	  /* of the old rules */
@@ -15,6 +19,9 @@ struct rule_pairs {
 
 struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *before,
 				  const struct policy *after);
+
+/* Whether some packet may have a service of both rules. */
+bool rule_pairs_share_service(const struct rule *a, const struct rule *b);
 
 /* Returns a hash of what an operand says. A group counts by its name. */
 uint64_t rule_pairs_hash_operand(const struct operand *operand);

@@ -40,19 +40,6 @@ static bool has_time_left(const struct search *search)
 
 /* ---- Services -------------------------------------------------------------------------------- */
 
-static bool ranges_overlap(const struct range_list *a, const struct range_list *b)
-{
-	for (size_t i = 0, k = 0; i < a->nr && k < b->nr;) {
-		if (a->items[i].high < b->items[k].low)
-			i++;
-		else if (b->items[k].high < a->items[i].low)
-			k++;
-		else
-			return true;
-	}
-	return false;
-}
-
 static bool ranges_cover(const struct range_list *wide, const struct range_list *narrow)
 {
 	size_t i = 0;
@@ -64,11 +51,6 @@ static bool ranges_cover(const struct range_list *wide, const struct range_list 
 			return false;
 	}
 	return true;
-}
-
-static bool services_overlap(const struct traffic *a, const struct traffic *b)
-{
-	return a->any || b->any || ranges_overlap(&a->values, &b->values);
 }
 
 static bool services_cover(const struct traffic *wide, const struct traffic *narrow)
@@ -182,7 +164,7 @@ static enum overlap find_overlap(struct search *search, const struct rule *rule,
 	bool has_all_peers;
 
 	search->steps += STEPS_OF_VISIT;
-	if (!is_for(rule, direction) || !services_overlap(rule->traffic, denial->traffic))
+	if (!is_for(rule, direction) || !rule_pairs_share_service(rule, denial))
 		return OVERLAP_NONE;
 	find_ends(search, rule, direction, other);
 	has_all_peers = rows_cover(search, other->remote, denied->remote);
@@ -326,10 +308,6 @@ static bool has_overtaken(const struct search *search, const struct rule *allowa
 	return old_allowance || old_denial;
 }
 
-struct rule_list {
-	LIST_OF(const struct rule *);
-};
-
 /* A quick test, which spares most changes the evaluation of any operand. */
 static bool may_be_overtaken(struct search *search, const struct rule_list *allowances,
 			     const struct rule *denial)
@@ -337,7 +315,7 @@ static bool may_be_overtaken(struct search *search, const struct rule_list *allo
 	list_for_each (allowance, allowances) {
 		search->steps += STEPS_OF_VISIT;
 		if (has_overtaken(search, *allowance, denial) &&
-		    services_overlap((*allowance)->traffic, denial->traffic))
+		    rule_pairs_share_service(*allowance, denial))
 			return true;
 	}
 	return false;

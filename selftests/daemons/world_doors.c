@@ -239,12 +239,24 @@ static void test_lost_denials(void)
 		};
 
 		for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
-			CHECK(enforces(text("%s\n", rules[i])));
+			CHECK(enforces(text("%s\ndefault out allow\n", rules[i])));
 			CHECK(fails("vport set vm2 --tag env=prod", 2, "vport vm2: rule */d"));
 			CHECK(does(text("vport set vm2 --tag env=dev,owner=o%zu", i)));
 		}
 	}
-	TEST("a machine does not, either")
+	TEST("it may if the defaults go on denying, as no allowance could admit that traffic")
+	{
+		const char *rules = "d: drop from tag env=dev to vport vm1 service ssh\n"
+				    "a: allow in from 10.9.0.1 service ssh\n"
+				    "w: allow service tcp 80\n";
+
+		CHECK(enforces(text("%sb: allow from tag env=prod service ssh\n", rules)));
+		CHECK(fails("vport set vm2 --tag env=prod", 2, "vport vm2: rule default/d"));
+		CHECK(enforces(rules) && does("vport set vm2 --tag env=prod") &&
+		      !reaches(2, 1, 22));
+		CHECK(does("vport set vm2 --tag env=dev"));
+	}
+	TEST("a machine does not leave a denial, either")
 	{
 		CHECK(enforces("d: drop in from tag env=test\ndefault allow\n"));
 		CHECK(does("machine add m --ip 10.77.0.40 --tag env=test") && !reaches(40, 1, 80));
