@@ -681,9 +681,11 @@ static void test_editor_messages(void)
 	}
 	TEST("the event of an address does not name its previous owner to an editor")
 	{
+		const char *identity = scope_find_vport(&scope, "vm1")->identities.items[0];
 		_cleanup_json_ json_t *events = json_pack(
-			"[{s:s, s:s}, {s:s, s:s}, {s:s, s:s}]", "vport", "vm1", "from", "vm2",
-			"vport", "vm1", "owner", "vm2", "vport", "vm1", "owner", "vm3");
+			"[{s:s, s:s, s:s}, {s:s, s:s, s:s}, {s:s, s:s, s:s}]", "vport", "vm1",
+			"identity", identity, "from", "vm2", "vport", "vm1", "identity", identity,
+			"owner", "vm2", "vport", "vm1", "identity", identity, "owner", "vm3");
 		_cleanup_json_ json_t *shown = redact_json(&scope, &type_event_record_list, events);
 
 		free(printed);
