@@ -336,7 +336,8 @@ static void test_policies(void)
 		CHECK(does("policy stage " OTHER) && does("rule add --first drop"));
 		CHECK(fails("stage promote", 1, "has changed since") && dfwd_restarts());
 		CHECK(fails("stage promote --force", 1, "generation 4") && !reaches(20, 1, 81));
-		CHECK(does("policy stage " OTHER) && does("stage promote") && reaches(20, 1, 81));
+		CHECK(does("policy stage " OTHER) && fails("stage promote", 2, "undo edits"));
+		CHECK(does("stage promote --force=lost-denial") && reaches(20, 1, 81));
 	}
 	TEST("`policy diff` sees a new order of rules, and `policy lint` a shadowed rule")
 	{

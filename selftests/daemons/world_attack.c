@@ -378,6 +378,8 @@ static json_t *random_number(const char *key)
 	/* A time is longer than the run, so that no answer depends on the clock. */
 	if (strstr(key, "_ms") || word_listed("seconds min_rate", key))
 		return json_integer(1 << 30);
+	if (streq(key, "countdown"))
+		return json_integer(0);
 	if (streq(key, "step_s"))
 		return json_integer(3000000000); /* one period covers the run */
 	/* All tenants count generations together, so a fixed number would differ in its meaning. */
@@ -407,6 +409,8 @@ static json_t *random_value(const struct operation *row, const struct record_fie
 		return json_pack("[o*]", random_value(row, field, type->element));
 	if (type == &type_policy_choice && !streq(field->name, "before"))
 		return random_bundle();
+	if (type == &type_force && draw(8))
+		return json_pack("[s, s]", "lost-denial", "void-denial");
 	if (type->json_types & IS_ARRAY)
 		return json_pack("[o]", random_string(row, field));
 	if (type->json_types & IS_STRING)
@@ -425,6 +429,11 @@ static bool is_given(const struct operation *row, const struct record_field *fie
 	if (field->visibility != VISIBLE_TO_TENANT)
 		return acting->is_hostile && draw(30) == 0;
 	if (streq(row->name, "trace") && word_listed("from to service", field->name))
+		return true;
+	/* A file is refused after edits, and an edit without its base. */
+	if (field->type == &type_force)
+		return draw(4) != 0;
+	if (streq(row->name, "policy-edit") && streq(field_key(field), "base"))
 		return true;
 	return streq(field->name, "tag_changes") || draw(6) == 0;
 }
