@@ -261,20 +261,25 @@ static struct vport_info_list present_vports(const struct invocation *call, stru
 	struct vport_list_arguments query = {.match = name};
 	_cleanup_json_ json_t *reply = NULL, *shown = NULL;
 	struct vport_info_list vports = {};
+	struct vport_info named = {};
 
 	if (begins_with(name, VM_MANUAL))
 		query.match += strlen(VM_MANUAL);
 	/* The vport's own host may know better than the list. */
 	if (vport_name_valid(name))
 		ctl_call(&context, "vport-show", json_pack("{s:s}", "vport", name), &shown);
-	ctl_call(&context, "vport-list", value_encode_request(&type_vport_list_arguments, &query),
-		 &reply);
+	if (json_object_get(shown, "result"))
+		decode_result(&type_vport_info, json_object_get(shown, "result"), arena, &named);
+	/* A search reads all vports of the cluster. A vport's name stands for no others, unless it
+	 * is also that of its VM. */
+	if (!named.name || vm_is_called(string_or(named.status.settings.vm, ""), name))
+		ctl_call(&context, "vport-list",
+			 value_encode_request(&type_vport_list_arguments, &query), &reply);
 	if (json_object_get(reply, "result"))
 		decode_result(&type_vport_info_list, json_object_get(reply, "result"), arena,
 			      &vports);
-	if (json_object_get(shown, "result"))
-		decode_result(&type_vport_info, json_object_get(shown, "result"), arena,
-			      list_push(arena, &vports));
+	if (named.name)
+		*list_push(arena, &vports) = named;
 	return vports;
 }
 
