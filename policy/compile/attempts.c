@@ -7,6 +7,9 @@
 #include "policy/compile/compile_job.h"
 #include "common/base/util.h"
 
+/* So many rules and vports together are compiled and loaded within some tens of milliseconds. */
+#define QUICK_COMPILE 2048
+
 /* Measures one tier, or with NULL the whole policy. Returns 0 even if the meter stops the run. */
 static int measure_tier(struct compiler plan, const struct tier *tier, struct meter *meter)
 {
@@ -148,6 +151,16 @@ static int compile_and_close(struct compiler *plan, bool is_limited, struct comp
 	return r;
 }
 
+/* Whether to compile the rules of the built-in groups although these may be empty. They slow a new
+ * flow a little, but without them the first block takes a full compile. */
+static bool prepares_for_blocks(const struct compile_job *job)
+{
+	const struct policy *policy = job->input.policy;
+
+	return job->list_changes && !policy->options.fixed &&
+	       policy->nr_rules + job->input.nr_vports > QUICK_COMPILE;
+}
+
 int compile_in_this_process(struct compile_job *job)
 {
 	const struct policy *policy = job->input.policy;
@@ -160,6 +173,7 @@ int compile_in_this_process(struct compile_job *job)
 		.members = job->input.members,
 		.nr_members = job->input.nr_members,
 		.list = job->list,
+		.built_in_groups = prepares_for_blocks(job),
 		.errors = job->errors,
 		.closed = &closed,
 	};

@@ -180,7 +180,7 @@ struct compiler {
 	const struct policy_member *members;
 	size_t nr_members;
 	const struct address_list *list;
-	/* the built-in groups have members; otherwise their rules are left out */
+	/* the built-in groups have members, or are ready for them; else their rules are left out */
 	bool built_in_groups;
 	struct policy_errors *errors;
 	struct closed_tiers *closed; /* grows from one attempt at a compile to the next */

@@ -353,6 +353,7 @@ static void encode_compile_request(struct codec *codec, void *data)
 	struct excerpt excerpt = {.all = &job->list->now};
 
 	codec_compile_input(codec, &job->input, false);
+	codec_bool(codec, job->list_changes);
 	take_input(&excerpt, job->list, &job->input);
 	encode_excerpt(codec, job->list, &excerpt);
 }
@@ -394,6 +395,7 @@ static bool serve_compile(struct codec *request, struct codec *reply)
 	const struct compile_input *input = &job.input;
 
 	codec_compile_input(request, &job.input, false);
+	codec_bool(request, job.list_changes);
 	decode_excerpt(request);
 	if (compile_in_this_process(&job) == -ENOMEM)
 		out_of_memory();
@@ -448,6 +450,7 @@ int policy_compile_beside(const struct policy *policy, const struct policy_vport
 	struct compile_job job = {
 		.input = {policy, vports, nr_vports, members, nr_members},
 		.list = list ? list : &no_list,
+		.list_changes = list != NULL,
 		.errors = errors,
 	};
 	int r;

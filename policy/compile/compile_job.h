@@ -30,6 +30,7 @@ struct remote_compiler {
 struct compile_job {
 	struct compile_input input;
 	const struct address_list *list;
+	bool list_changes; /* the caller has given a list, and may add members to it */
 	/* The results. */
 	struct compiled *compiled;
 	struct policy_errors *errors;

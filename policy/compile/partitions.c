@@ -32,6 +32,30 @@ static enum dfw_dimension kind_of_classes(enum dfw_dimension dimension)
 	return dimension;
 }
 
+static bool is_blocked_set(const struct compiler *compiler, enum dfw_dimension dimension,
+			   uint32_t set)
+{
+	const struct operand *operand;
+
+	if (dimension >= DFW_DIM_L4 || compiler->policy->options.fixed)
+		return false;
+	operand = compiler->address_sets.items[set].operand;
+	return operand && operand->kind == OPERAND_GROUP && operand->group->built_in &&
+	       streq(operand->group->name, POLICY_BLOCKED);
+}
+
+/* Returns the set's number of classes. That of the blocked addresses counts as the largest: every
+ * rule set uses it, and an address of any class may join it. */
+static uint32_t size_of_set(const struct compiler *compiler, enum dfw_dimension dimension,
+			    uint32_t set)
+{
+	const struct class_counts *counts = &compiler->classes.counts[dimension];
+
+	if (is_blocked_set(compiler, dimension, set))
+		return counts->capacity;
+	return counts->nr_in_set[set];
+}
+
 /* ---- The form of a dimension ----------------------------------------------------------------- */
 
 uint32_t partitions_nr_buckets(const struct compiler *compiler, size_t nr_exceptions)
@@ -45,12 +69,13 @@ uint32_t partitions_nr_buckets(const struct compiler *compiler, size_t nr_except
 }
 
 /* Counts the classes of the sets, each once for every set that has it. */
-static uint64_t count_classes(const struct class_counts *counts, const struct set_list *sets)
+static uint64_t count_classes(const struct compiler *compiler, enum dfw_dimension dimension,
+			      const struct set_list *sets)
 {
 	uint64_t nr = 0;
 
 	list_for_each (set, sets)
-		nr += counts->nr_in_set[*set];
+		nr += size_of_set(compiler, dimension, *set);
 	return nr;
 }
 
@@ -94,7 +119,7 @@ static const struct partition *best_partition(const struct compiler *compiler,
 		if ((*partition)->dimension != kind_of_classes(dimension) ||
 		    !has_all_sets(sets, &(*partition)->sets))
 			continue;
-		nr = count_classes(&compiler->classes.counts[dimension], &(*partition)->sets);
+		nr = count_classes(compiler, dimension, &(*partition)->sets);
 		if (nr > most) {
 			most = nr;
 			best = *partition;
@@ -122,7 +147,8 @@ struct row_plan partitions_plan(struct arena *arena, const struct compiler *comp
 	} else {
 		plan.small = *sets;
 	}
-	plan.nr_refs += refs_for_exceptions(compiler, counts, count_classes(counts, &plan.small));
+	plan.nr_refs += refs_for_exceptions(compiler, counts,
+					    count_classes(compiler, dimension, &plan.small));
 	if (goes_by_class(compiler, counts, plan.nr_refs))
 		return (struct row_plan){
 			.by_class = true, .small = *sets, .nr_refs = counts->capacity};
@@ -154,6 +180,7 @@ struct set_path {
 		uint32_t set;
 		uint32_t dimension;
 	} key;
+	uint32_t nr_classes; /* of its last set */
 	uint64_t nr_users;
 	bool has_partition;
 };
@@ -176,15 +203,16 @@ static int largest_first(const void *a, const void *b)
 static struct set_path *add_path(struct compiler *compiler, struct hash_table *paths,
 				 enum dfw_dimension dimension, const struct set_list *sets)
 {
-	const uint32_t *nr_in_set = compiler->classes.counts[dimension].nr_in_set;
 	const uint32_t small = compiler->policy->options.row_form == ROWS_BY_PART ? 1 : SMALL_SET;
 	LIST_OF(struct sized_set) large = {};
 	struct set_path *path = NULL;
 
-	list_for_each (set, sets)
-		if (nr_in_set[*set] > small)
-			*list_push(&compiler->ruleset_scratch, &large) =
-				(struct sized_set){nr_in_set[*set], *set};
+	list_for_each (set, sets) {
+		const struct sized_set sized = {size_of_set(compiler, dimension, *set), *set};
+
+		if (sized.nr_classes > small)
+			*list_push(&compiler->ruleset_scratch, &large) = sized;
+	}
 	if (large.nr)
 		qsort(large.items, large.nr, sizeof(*large.items), largest_first);
 	for (size_t i = 0; i < MIN(large.nr, PARTITION_SETS); i++) {
@@ -195,6 +223,7 @@ static struct set_path *add_path(struct compiler *compiler, struct hash_table *p
 			meter_add(&compiler->meter, QUOTA_TABLE_BYTES, sizeof(*path));
 			path = arena_new(&compiler->scratch, struct set_path, 1);
 			path->key = key;
+			path->nr_classes = large.items[i].nr_classes;
 			hash_table_add(&compiler->scratch, paths, &path->key, sizeof(key), path);
 		}
 		path->nr_users++;
@@ -207,8 +236,7 @@ static struct set_path *add_path(struct compiler *compiler, struct hash_table *p
  * path, sets get smaller and users fewer. */
 static bool path_pays(const struct set_path *path, const struct class_counts *counts)
 {
-	return path->nr_users * counts->nr_in_set[path->key.set] * EXCEPTION_COST >=
-	       counts->capacity;
+	return path->nr_users * path->nr_classes * EXCEPTION_COST >= counts->capacity;
 }
 
 /* Lists a partition for the beginning of the path that pays, if the dimension would use it. */
@@ -216,7 +244,7 @@ static void choose_partition(struct compiler *compiler, struct set_path *path,
 			     const struct set_list *sets)
 {
 	const struct class_counts *counts = &compiler->classes.counts[path->key.dimension];
-	uint64_t nr_exceptions = count_classes(counts, sets);
+	uint64_t nr_exceptions = count_classes(compiler, path->key.dimension, sets);
 	struct partition *partition;
 
 	while (path && !path_pays(path, counts))
@@ -224,7 +252,7 @@ static void choose_partition(struct compiler *compiler, struct set_path *path,
 	if (!path || path->has_partition)
 		return;
 	for (const struct set_path *at = path; at; at = at->key.before)
-		nr_exceptions -= counts->nr_in_set[at->key.set];
+		nr_exceptions -= at->nr_classes;
 	if (goes_by_class(compiler, counts, refs_for_exceptions(compiler, counts, nr_exceptions)))
 		return;
 	meter_add(&compiler->meter, QUOTA_TABLE_BYTES, counts->capacity * sizeof(uint32_t));
@@ -294,6 +322,22 @@ static void fill_addresses(struct compiler *compiler, struct partition *partitio
 	}
 }
 
+/* Gives each part a twin for its blocked addresses. A block then changes only the rule sets that
+ * have its address as an exception. */
+static void add_blocked_parts(struct compiler *compiler, struct partition *partition)
+{
+	const size_t nr = partition->masks.nr;
+
+	for (size_t position = 0; position < partition->sets.nr; position++) {
+		if (!is_blocked_set(compiler, partition->dimension,
+				    partition->sets.items[position]))
+			continue;
+		for (size_t part = 0; part < nr; part++)
+			part_of_mask(compiler, partition,
+				     partition->masks.items[part] | 1ULL << position);
+	}
+}
+
 static void fill_values(struct compiler *compiler, struct partition *partition)
 {
 	const struct value_step *steps =
@@ -346,6 +390,7 @@ void partitions_build(struct compiler *compiler)
 			fill_addresses(compiler, partition);
 		else
 			fill_values(compiler, partition);
+		add_blocked_parts(compiler, partition);
 		arena_free(&compiler->ruleset_scratch);
 	}
 }

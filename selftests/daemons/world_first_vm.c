@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that dfwd adds rule sets to its active tables for an application's first VM, a retag and a
- * quarantine, and compiles nothing else. The tables have too many classes for a row each. */
+ * quarantine, and compiles nothing for a block. The tables have too many classes for a row each. */
 #include "common/base/arena.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
@@ -17,6 +17,8 @@ static const char *policy_text(struct arena *arena)
 	for (int i = 0; i < 400; i++)
 		fprintf(out, "r%d: drop in from 10.77.%d.%d to vport vm1 service tcp %d\n", i,
 			i / 200, 50 + i % 200, 2000 + i);
+	for (int i = 0; i < 2000; i++)
+		fprintf(out, "far%d: allow in to tag app=far%d service tcp 80\n", i, i);
 	fputs("shop: allow in from 10.77.0.32/29, 10.77.0.60 to tag app=shop service tcp 80\n"
 	      "shop-own: allow in from tag app=shop to tag app=shop service tcp 81\n"
 	      "shop-partners: allow in from partners to tag app=shop service tcp 82\n"
@@ -78,6 +80,17 @@ int main(void)
 		CHECK(does("quarantine vm3") && !reaches(40, 3, 25) && old_rules_hold());
 		CHECK(soon_shows("drops", "quarantine-in"));
 		CHECK(does("unquarantine vm3") && reaches(40, 3, 25));
+		CHECK_EQ(count_compiles(), before);
+	}
+	TEST("a block compiles nothing, neither the first nor those of many classes")
+	{
+		for (int peer = 50; peer < 100; peer++) {
+			CHECK(reaches(peer, 2, 2500));
+			CHECK(does(arena_printf(&arena, "block 10.77.0.%d", peer)));
+			CHECK(!reaches(peer, 2, 2500) && !reaches(peer, 1, 2500));
+		}
+		CHECK(does("block 10.77.0.3") && !reaches(40, 3, 25));
+		CHECK(does("unblock 10.77.0.3 10.77.0.60") && reaches(40, 3, 25));
 		CHECK_EQ(count_compiles(), before);
 	}
 	TEST("the kernel has what dfwd thinks it has, and a restart keeps the verdicts")
