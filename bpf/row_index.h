@@ -56,6 +56,8 @@ static __always_inline __u32 row_index(void *refs, const struct dfw_ruleset *hea
 {
 	__u32 found;
 
+	if (class == 0 && header->only_listed >> dimension & 1)
+		return header->base[dimension];
 	if (header->nr_buckets[dimension]) {
 		/* This is no class, but the result of a failed lookup. Its key would be that of a
 		 * free slot. */

@@ -129,7 +129,9 @@ struct dfw_ruleset {
 	/* 1: dfwd could not rebuild the rule set, and corrects it through the map `overrides` */
 	__u8 overridden;
 	__u8 has_dormant; /* 1: some of its rules are `dormant` */
-	__u16 zero;
+	/* A bit for each dimension of local addresses in which only those of the address list can
+	 * have another row than the first. The others need no class. */
+	__u16 only_listed;
 	/* identifies the rule set in the decision cache, and is never reused; 0: do not cache */
 	__u32 serial;
 	__u8 hash[16];	 /* the rules' hash: equal rule sets are shared; also for drift checks */

@@ -350,6 +350,20 @@ static void address_exceptions(struct builder *builder, const struct dimension_t
 	}
 }
 
+/* Whether all of these sets are built-in groups whose members are in the address list. */
+static bool are_only_listed(const struct compiler *compiler, const struct set_list *sets)
+{
+	list_for_each (set, sets) {
+		const struct operand *operand = compiler->address_sets.items[*set].operand;
+
+		if (!operand || operand->kind != OPERAND_GROUP || !operand->group->built_in ||
+		    group_size(operand->group) ||
+		    compiler->groups[operand->group->index].present.nr)
+			return false;
+	}
+	return true;
+}
+
 static void build_addresses(struct builder *builder, enum dfw_dimension dimension)
 {
 	const struct dimension_terms *terms = &builder->rows->dimensions[dimension];
@@ -368,6 +382,8 @@ static void build_addresses(struct builder *builder, enum dfw_dimension dimensio
 		builder->rows->dimensions[dimension].sets.nr = 0;
 		return;
 	}
+	if (dimension != DFW_DIM_REMOTE && are_only_listed(builder->compiler, &terms->sets))
+		builder->out->header.only_listed |= 1U << dimension;
 	address_exceptions(builder, terms, &plan.small, &rows);
 	row_layout_add(builder->compiler, builder->out, dimension, &plan, &rows);
 }
@@ -593,6 +609,8 @@ static void build_dimension(struct builder *builder, enum dfw_dimension dimensio
 		header->nr_parts[dimension] = header->nr_parts[DFW_DIM_LOCAL_OWN];
 		header->partition[dimension] = header->partition[DFW_DIM_LOCAL_OWN];
 		header->nr_buckets[dimension] = header->nr_buckets[DFW_DIM_LOCAL_OWN];
+		if (header->only_listed & 1U << DFW_DIM_LOCAL_OWN)
+			header->only_listed |= 1U << dimension;
 		builder->out->partitions[dimension] = builder->out->partitions[DFW_DIM_LOCAL_OWN];
 	} else if (dimension < DFW_DIM_L4) {
 		build_addresses(builder, dimension);

@@ -89,7 +89,7 @@ int main(void)
 			CHECK(does(arena_printf(&arena, "block 10.77.0.%d", peer)));
 			CHECK(!reaches(peer, 2, 2500) && !reaches(peer, 1, 2500));
 		}
-		CHECK(does("block 10.77.0.3") && !reaches(40, 3, 25));
+		CHECK(does("block 10.77.0.3 --force=covered-vport") && !reaches(40, 3, 25));
 		CHECK(does("unblock 10.77.0.3 10.77.0.60") && reaches(40, 3, 25));
 		CHECK_EQ(count_compiles(), before);
 	}

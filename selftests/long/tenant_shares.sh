@@ -19,10 +19,20 @@ edits() {
     tier "$1" "$2" >"$TMP/$1.dfw" && chmod 0644 "$TMP/$1.dfw" &&
         as "$1" policy apply "$TMP/$1.dfw" >"$TMP/out" 2>&1 || because "$(head -n 3 "$TMP/out")"
 }
+# Prints prefixes that cover the tiers' addresses. They are too many for a partition, so a rule set
+# that names them all needs a row for each class.
+slices() {
+    local name
+    for name in ace bee cab dad; do
+        seq 0 102 | awk -v tier=$name '{ printf "2001:%s::%x00/120\n", tier, $1 }'
+    done | paste -sd,
+}
 # site RULE-SETS CLASSES..: the operator gives so many vports rules of their own
 site() {
+    local all
+    all=$(slices)
     printf '%s\n' "default in allow" "default out allow" "tier infra {"
-    seq "$1" | sed 's/.*/v&: drop from ::2 to ::2 applied-to vport v&/'
+    seq "$1" | sed "s|.*|v&: drop from $all to $all applied-to vport v&|"
     echo "}"
     tier ace "$2" && tier bee "$3" && tier cab "$4"
 }
