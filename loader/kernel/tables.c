@@ -671,18 +671,25 @@ int row_write(const struct row_maps *maps, const struct compiled_ruleset *rulese
 
 /* ---- Removal --------------------------------------------------------------------------------- */
 
-/* Finds the unused rule sets by their headers: before Linux 6.8, each lookup in a map of maps waits
- * for a grace period. */
-static int find_unused(const struct object *object, const bool *used, uint32_t *keys, size_t *nr)
+static bool is_ruleset(const struct dfw_ruleset *header)
 {
 	static const struct dfw_ruleset none;
+
+	return memcmp(header, &none, sizeof(none)) != 0;
+}
+
+/* Finds the unused rule sets by their headers: before Linux 6.8, each lookup in a map of maps waits
+ * for a grace period. */
+static int find_unused(const struct object *object, const struct index_use *use, uint32_t *keys,
+		       size_t *nr)
+{
 	_cleanup_headers_ struct dfw_ruleset *headers = map_mmap(object->rulesets, HEADERS_BYTES);
 
 	if (!headers)
 		return -errno;
 	*nr = 0;
-	for (uint32_t i = 0; i < DFW_MAX_RULESETS; i++)
-		if (!used[i] && memcmp(&headers[i], &none, sizeof(none)) != 0)
+	for (uint32_t i = 0; i < use->rulesets_end; i++)
+		if (!use->rulesets[i] && is_ruleset(&headers[i]))
 			keys[(*nr)++] = i;
 	return 0;
 }
@@ -739,9 +746,9 @@ int tables_collect(const struct object *object, const struct index_use *use)
 {
 	static const struct dfw_ruleset none;
 	_cleanup_outer_batch_ struct outer_batch batch = {};
-	_cleanup_free_ uint32_t *keys = calloc(DFW_MAX_RULESETS, sizeof(*keys));
+	_cleanup_free_ uint32_t *keys = calloc(use->rulesets_end + 1, sizeof(*keys));
 	size_t nr = 0;
-	int r = keys ? find_unused(object, use->rulesets, keys, &nr) : -ENOMEM;
+	int r = keys ? find_unused(object, use, keys, &nr) : -ENOMEM;
 
 	if (r == 0)
 		r = replace_unused(object, &object->rule_infos, keys, nr, &batch);
@@ -763,7 +770,7 @@ int tables_collect(const struct object *object, const struct index_use *use)
 
 /* ---- Decisions ------------------------------------------------------------------------------- */
 
-int decisions_last_serial(const struct object *object, uint32_t *serial)
+int decisions_last_serial(const struct object *object, uint32_t *serial, uint32_t *rulesets_end)
 {
 	const size_t cpus = (size_t)libbpf_num_possible_cpus();
 	_cleanup_free_ struct dfw_decision_index *of_cpu = must_have(calloc(cpus, sizeof(*of_cpu)));
@@ -773,10 +780,13 @@ int decisions_last_serial(const struct object *object, uint32_t *serial)
 	if (!headers)
 		r = -errno;
 
-	*serial = 0;
-	for (uint32_t i = 0; headers && i < DFW_MAX_RULESETS; i++)
+	*serial = *rulesets_end = 0;
+	for (uint32_t i = 0; headers && i < DFW_MAX_RULESETS; i++) {
 		if (headers[i].serial > *serial)
 			*serial = headers[i].serial;
+		if (is_ruleset(&headers[i]))
+			*rulesets_end = i + 1;
+	}
 	for (uint32_t i = 0; i < DFW_DECISION_INDICES && r == 0; i++) {
 		r = map_get(object->decisions, &i, of_cpu);
 		for (size_t j = 0; r == 0 && j < cpus * DFW_DECISION_WAYS; j++) {

@@ -20,6 +20,7 @@
 struct index_use {
 	bool rulesets[DFW_MAX_RULESETS];
 	bool tables[DFW_MAX_TABLES];
+	uint32_t rulesets_end; /* the kernel has no rule set from this index on */
 };
 
 /* Frees unused tables and rule sets, so that memory does not grow with each revision. */
@@ -73,8 +74,9 @@ struct ruleset_index {
 int ruleset_make(const struct object *object, const struct compiled_ruleset *ruleset,
 		 const struct ruleset_index *cell, struct outer_batch *batch,
 		 struct row_maps *maps);
-/* Finds the highest serial among the kernel's rule sets and cached decisions. */
-int decisions_last_serial(const struct object *object, uint32_t *serial);
+/* Finds the highest serial among the kernel's rule sets and cached decisions, and the index after
+ * its last rule set. */
+int decisions_last_serial(const struct object *object, uint32_t *serial, uint32_t *rulesets_end);
 /* Gives a rule set in use a new serial. After a grace period, no packet finds its old decisions. */
 int ruleset_renew(const struct object *object, uint32_t index, uint32_t serial);
 

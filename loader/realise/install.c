@@ -40,6 +40,7 @@ static int use_rulesets(const struct object *object, struct index_use *use,
 int install_find_use(const struct realised *realised, struct index_use *use)
 {
 	memset(use, 0, sizeof(*use));
+	use->rulesets_end = realised->rulesets_end;
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		const struct dfw_vport_config *config = &realised->vports->list[i]->config;
 		struct dfw_staged_policy staged;
@@ -96,6 +97,7 @@ int install_new_ruleset(struct realised *realised, const struct compiled_ruleset
 				   "the vports have more than %d different rule sets, the active "
 				   "ones included",
 				   DFW_MAX_RULESETS);
+	realised->rulesets_end = MAX(realised->rulesets_end, *index + 1);
 	return ruleset_make(realised->object, ruleset,
 			    &(struct ruleset_index){*index, tables, next_serial(realised)}, batch,
 			    maps);

@@ -48,11 +48,12 @@ struct realised {
 		bool changed;	 /* corrections to the outdated tables await activation */
 		bool incomplete; /* such a correction could not be written */
 	} overrides;
-	uint32_t serial; /* the serial number of the newest rule set */
-	bool stale_pins; /* some vports' pins still name the previous revision's maps */
-	bool untidy;	 /* the kernel still holds the previous revision's tables */
-	bool listed;	 /* the pinned map `rules` has the rule texts of this policy */
-	bool unwatched;	 /* no packet still reads the previous revision's maps */
+	uint32_t serial;       /* the serial number of the newest rule set */
+	uint32_t rulesets_end; /* the index after the highest that a rule set has had */
+	bool stale_pins;       /* some vports' pins still name the previous revision's maps */
+	bool untidy;	       /* the kernel still holds the previous revision's tables */
+	bool listed;	       /* the pinned map `rules` has the rule texts of this policy */
+	bool unwatched;	       /* no packet still reads the previous revision's maps */
 	/* Changes of groups and vports since the start. */
 	struct {
 		uint64_t in_place;

@@ -28,7 +28,7 @@ int realised_read(struct realised *realised)
 		r = -EBADMSG;
 	if (r < 0)
 		return fail_errno(r, "cannot read which revision is active");
-	r = decisions_last_serial(realised->object, &realised->serial);
+	r = decisions_last_serial(realised->object, &realised->serial, &realised->rulesets_end);
 	if (r < 0)
 		return fail_errno(r, "cannot read which previous rule sets are remembered");
 	return 0;
