@@ -180,7 +180,8 @@ static struct packet_query *add_query(struct judge *judge, struct query_subject 
 	const struct policy_vport *vport = NULL;
 	struct packet_query *query;
 
-	if (subject.at->vport)
+	/* A machine outside has no filter, whatever the rules would say at its end. */
+	if (subject.at->vport && !name_is_machine(subject.at->end.name))
 		vport = hash_table_find_name(&judge->vports, subject.at->end.name);
 	if (!vport)
 		return NULL;

@@ -131,8 +131,9 @@ struct derived_rule {
 	/* the host that alone reports this traffic, although it does not have the vports concerned
 	 * and so may have invented it; otherwise NULL */
 	const char *sole_reporter;
-	bool vague;	  /* the flow log lacks its peers or ports */
-	bool recommended; /* false: the evidence is weak */
+	bool vague;	   /* the flow log lacks its peers or ports */
+	bool only_deleted; /* all its traffic is that of deleted vports */
+	bool recommended;  /* false: the evidence is weak */
 	/* Pairs of source and destination, counted once for each service. */
 	uint64_t pairs, seen_pairs;
 };

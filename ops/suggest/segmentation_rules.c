@@ -42,6 +42,7 @@ struct rule_edge {
 	const char *subnet; /* stands for the outside peer, or is NULL */
 	bool internet;	    /* all public addresses do */
 	bool vague;	    /* the flow log lacks the peers or ports that a rule would need */
+	bool only_deleted;  /* no present vport has used the service between these groups */
 	uint32_t at[NR_DIMENSIONS];
 };
 
@@ -220,6 +221,22 @@ static const struct traffic_edge *reported_edge(const struct traffic_edge *edge)
 	return edge->original;
 }
 
+/* Sets `only_deleted`. Such traffic gets a rule of its own, which the operator can leave out. */
+static void mark_deleted(const struct rule_edges *edges)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct hash_table present = {};
+
+	list_for_each (item, edges)
+		if (!(*item)->edge->from->end.gone && !(*item)->edge->to->end.gone)
+			++*counter_of(&scratch, &present, (*item)->at[SOURCES],
+				      (*item)->at[DESTINATIONS], (*item)->edge->service);
+	list_for_each (item, edges)
+		(*item)->only_deleted =
+			!*counter_of(&scratch, &present, (*item)->at[SOURCES],
+				     (*item)->at[DESTINATIONS], (*item)->edge->service);
+}
+
 /* Returns the edges that get a rule. */
 static struct rule_edges wanted_edges(struct segmentation *graph)
 {
@@ -250,6 +267,7 @@ static struct rule_edges wanted_edges(struct segmentation *graph)
 		item.vague = lacks_port(&edge->row->path);
 		*list_push(arena, &wanted) = arena_copy(arena, &item, sizeof(item));
 	}
+	mark_deleted(&wanted);
 	return wanted;
 }
 
@@ -537,8 +555,8 @@ static const char *missing_rule_key(struct arena *arena, const struct rule_edge 
 
 static const char *rule_key(struct arena *arena, const struct rule_edge *item)
 {
-	return arena_printf(arena, "%d%d %s", item->edge->kind, is_recommended(item),
-			    string_or(item->sole_reporter, ""));
+	return arena_printf(arena, "%d%d%d %s", item->edge->kind, is_recommended(item),
+			    item->only_deleted, string_or(item->sole_reporter, ""));
 }
 
 /* Sets the edges' `flags`, and numbers the ends that are neither a group nor a node. */
@@ -936,6 +954,7 @@ static struct derived_rule finish_rule(const struct segmentation *graph,
 		*list_push(arena, &rule.edges) = (*item)->edge;
 		if (!is_recommended(*item))
 			rule.recommended = false;
+		rule.only_deleted = (*item)->only_deleted;
 		if ((*item)->sole_reporter)
 			rule.sole_reporter = (*item)->sole_reporter;
 		if (++*counter_of(&scratch, &services, service, 0, 0) == 1)

@@ -223,6 +223,8 @@ static struct suggested_rule describe_rule(struct draft *made, const struct deri
 	explain_unseen_ways(made, rule, &described.warnings);
 	if (from.inherited || to.inherited)
 		add_text(made, &described.warnings, "later VMs inherit it");
+	if (rule->only_deleted)
+		add_text(made, &described.warnings, "used only by deleted VMs");
 	if (rule->vague)
 		add_text(made, &described.warnings, "the flow log lacks its peers or ports");
 	if (rule->kind == EDGE_MULTICAST && !is_router_protocol(rule->edges.items[0]))

@@ -674,11 +674,21 @@ int main(int argc, char **argv)
 	{
 		CHECK(enforces("default allow\n") && suggests_safely("db") &&
 		      does("policy apply " POLICY_FILE));
+		CHECK(shows("policy show", "tier unsegmented*app=web"));
 		CHECK(suggests_safely("web") && does("policy apply " POLICY_FILE));
+		CHECK(shows("policy show", "tier unsegmented") &&
+		      !strstr(strstr(printed, "tier unsegmented"), "app=web"));
 		CHECK(reaches(1, 2, 5432) && reaches(2, 3, 22) && !reaches(2, 3, UNUSED_PORT));
 		CHECK(does("vport set vm2 --tag app=misspelt --force=lost-denial") &&
 		      !reaches(OUTSIDER, 2, UNUSED_PORT));
 		CHECK(does("vport set vm2 --tag app=db,env=prod"));
+	}
+	TEST("a suggestion for a selection does not hide a tier of resolvers")
+	{
+		CHECK(enforces("tier resolvers { dns: allow out to 10.77.0.20 service dns }\n"
+			       "default allow\n"));
+		CHECK(applies_suggestion("--only db") && does("policy lint --exit-code"));
+		CHECK(shows("policy show", "tier resolvers*tier seen"));
 	}
 	TEST("denials stay, recorded traffic passes, and a VM that fits no group is closed")
 	{
@@ -706,6 +716,7 @@ int main(int argc, char **argv)
 		CHECK(does("vport del vm1") && applies_suggestion("") && !reaches(3, 2, 5432));
 		CHECK(shows("flow history --from vm1", "5432"));
 		CHECK(does("vport set vm3 --tag app=web,env=prod"));
+		CHECK(shows("policy suggest", "used only by deleted VMs"));
 		CHECK(applies_suggestion("") && reaches(3, 2, 5432));
 	}
 	TEST("port 9000 is shown as a number, since many programs besides FastCGI use it")

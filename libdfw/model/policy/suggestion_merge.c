@@ -12,7 +12,8 @@
 static int explain(const struct policy_draft *draft, int r, const char *what)
 {
 	if (draft->errors.nr)
-		return fail(r, "%s is not valid: %s", what, draft->errors.list[0].text);
+		return fail(r, "%s is not valid: line %u: %s", what, draft->errors.list[0].line,
+			    draft->errors.list[0].text);
 	return fail(r, "%s: %s", what, draft->refusal);
 }
 
@@ -201,6 +202,29 @@ static size_t find_last_denial(struct merge_plan *plan)
 	return tier_end - plan->nr_rules_before;
 }
 
+static bool has_only_resolvers(const struct tier *tier)
+{
+	list_for_each (rule, &tier->rules)
+		if (!(*rule)->resolver)
+			return false;
+	return tier->rules.nr > 0;
+}
+
+/* Moves the position past the tiers that only name trusted resolvers, or `rest` would hide them. */
+static void skip_resolvers(struct merge_plan *plan)
+{
+	const struct policy *policy = plan->draft.policy;
+
+	while (plan->nr_tiers_before < policy->tiers.nr) {
+		const struct tier *tier = policy->tiers.items[plan->nr_tiers_before];
+
+		if (file_is_followed(tier->place.file) || !has_only_resolvers(tier))
+			return;
+		plan->nr_tiers_before++;
+		plan->nr_rules_before += tier->rules.nr;
+	}
+}
+
 /* Fills in the plan's position. */
 static void choose_position(struct merge_plan *plan)
 {
@@ -217,8 +241,12 @@ static void choose_position(struct merge_plan *plan)
 		plan->nr_tiers_before = 1;
 		return;
 	}
-	if (plan->all_vports || !rest_of_tier)
+	if (plan->all_vports)
 		return;
+	if (!rest_of_tier) {
+		skip_resolvers(plan);
+		return;
+	}
 	if (plan->confined || tier_can_be_skipped(policy->tiers.items[plan->nr_tiers_before - 1]))
 		plan->nr_rules_before += rest_of_tier;
 	else
@@ -233,7 +261,7 @@ static int load_plan(struct merge_plan *plan, const struct policy_bundle *bundle
 	merge_plan_free(plan);
 	r = draft_open(&plan->draft, bundle);
 	if (r < 0)
-		return explain(&plan->draft, r, "the active policy");
+		return explain(&plan->draft, r, "the policy");
 	return 0;
 }
 
@@ -281,6 +309,14 @@ void merge_plan_free(struct merge_plan *plan)
 	draft_free(&plan->draft);
 }
 
+/* Returns a member of an `applied-to` as the plan's `selection` would have it. */
+static const char *selector_text(struct arena *arena, const struct operand *operand)
+{
+	if (operand->kind == OPERAND_VPORT && !operand->negated)
+		return arena_printf(arena, "vport \"%s\"", operand->pattern);
+	return model_operand_text(arena, operand);
+}
+
 /* Whether this `applied-to` is that of the suggestion. */
 static bool is_selection(const struct merge_plan *plan, const struct operand_list *applied_to)
 {
@@ -288,16 +324,43 @@ static bool is_selection(const struct merge_plan *plan, const struct operand_lis
 
 	if (!applied_to->nr || applied_to->nr != plan->selection.nr)
 		return false;
-	for (size_t i = 0; i < applied_to->nr; i++) {
-		const struct operand *operand = &applied_to->items[i];
-		const char *text = model_operand_text(&arena, operand);
-
-		if (operand->kind == OPERAND_VPORT && !operand->negated)
-			text = arena_printf(&arena, "vport \"%s\"", operand->pattern);
-		if (!streq(text, plan->selection.items[i]))
+	for (size_t i = 0; i < applied_to->nr; i++)
+		if (!streq(selector_text(&arena, &applied_to->items[i]), plan->selection.items[i]))
 			return false;
-	}
 	return true;
+}
+
+/* Whether an earlier suggestion has made the tier to keep other vports open, and the new rules
+ * come before it. */
+static bool is_unsegmented(const struct merge_plan *plan, const struct tier *tier)
+{
+	list_for_each (operand, &tier->applied_to)
+		if (operand->negated)
+			return false;
+	return begins_with(tier->name, "unsegmented") && tier->applied_to.nr && !tier->delegated &&
+	       tier->index >= plan->nr_tiers_before && !file_is_followed(tier->place.file);
+}
+
+static struct string_list others_than_selection(struct arena *arena, const struct merge_plan *plan,
+						const struct tier *tier)
+{
+	struct string_list others = {};
+
+	list_for_each (operand, &tier->applied_to) {
+		const char *text = selector_text(arena, operand);
+
+		if (!string_list_has(&plan->selection, text))
+			*list_push(arena, &others) = text;
+	}
+	return others;
+}
+
+/* Whether the tier keeps only the selection open, and so becomes needless. */
+static bool is_segmented_now(const struct merge_plan *plan, const struct tier *tier)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	return is_unsegmented(plan, tier) && !others_than_selection(&arena, plan, tier).nr;
 }
 
 bool merge_keeps_rule(const struct merge_plan *plan, const struct rule *rule)
@@ -306,7 +369,7 @@ bool merge_keeps_rule(const struct merge_plan *plan, const struct rule *rule)
 	    file_is_followed(rule->tier->place.file))
 		return true;
 	return !plan->all_vports && !is_selection(plan, &rule->applied_to) &&
-	       !is_selection(plan, &rule->tier->applied_to);
+	       !is_selection(plan, &rule->tier->applied_to) && !is_segmented_now(plan, rule->tier);
 }
 
 bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
@@ -315,6 +378,8 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 
 	if (index < plan->nr_tiers_before || file_is_followed(tier->place.file))
 		return true;
+	if (is_segmented_now(plan, tier))
+		return false;
 	if (!plan->all_vports && !is_selection(plan, &tier->applied_to))
 		return true;
 	for (size_t i = 0; i < tier->rules.nr; i++)
@@ -334,6 +399,17 @@ bool merge_keeps_tier(const struct merge_plan *plan, size_t index)
 
 /* ---- Editing the texts ----------------------------------------------------------------------- */
 
+/* Takes the selection out of the tier that has kept it open. */
+static void narrow_unsegmented(struct splices *splices, const struct merge_plan *plan,
+			       const struct tier *tier)
+{
+	const struct string_list others = others_than_selection(&splices->arena, plan, tier);
+
+	if (others.nr < tier->applied_to.nr)
+		splice_span(splices, tier->node->file, tier->node->value,
+			    strings_joined(&splices->arena, &others, ",\n\t\t"));
+}
+
 /* Removes the rules and tiers that the suggestion replaces. */
 static void remove_replaced(struct splices *splices, const struct merge_plan *plan)
 {
@@ -346,6 +422,8 @@ static void remove_replaced(struct splices *splices, const struct merge_plan *pl
 			splice_delete_with_comments(splices, tier->node);
 			continue;
 		}
+		if (is_unsegmented(plan, tier))
+			narrow_unsegmented(splices, plan, tier);
 		list_for_each (rule, &tier->rules)
 			if (!merge_keeps_rule(plan, *rule))
 				splice_delete_with_comments(splices, (*rule)->node);
