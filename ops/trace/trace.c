@@ -22,7 +22,9 @@
 /* One end of the packet: a vport, or an address that no vport has. */
 struct end {
 	const char *given;
+	const char *at; /* the name of its vport, if that is given apart from the address */
 	bool is_address;
+	bool is_captured; /* its frames are real ones, which keep their MACs */
 	struct dfw_addr address;
 	/* its vport or machine outside, without its tags; its name is empty if there is none */
 	struct vport_spec vport;
@@ -36,21 +38,28 @@ struct end {
 
 /* ---- The two ends ---------------------------------------------------------------------------- */
 
+/* Whether the end's vport is the one that has its address, and not one of a given name. */
+static bool is_found_by_address(const struct end *end)
+{
+	return end->is_address && !end->at;
+}
+
 /* Takes the vport if it matches the endpoint, and returns 1 if no other can match better. A shared
  * address goes to the first vport that has it, except the packet's other endpoint. */
 static int find_end_vport(const struct vport_spec *spec, void *data)
 {
 	struct end *end = data;
 	const struct policy_vport vport = vport_of_spec(spec);
-	const bool exact = end->is_address ? spec_has(spec, &end->address)
-					   : strcmp(spec->name, end->given) == 0;
+	const bool by_address = is_found_by_address(end);
+	const bool exact = by_address ? spec_has(spec, &end->address)
+				      : streq(spec->name, string_or(end->at, end->given));
 
 	if (end->candidates && !string_list_has(end->candidates, spec->name))
 		return 0;
-	if (end->is_address && !vport_in_space(&vport, end->space))
+	if (by_address && !vport_in_space(&vport, end->space))
 		return 0;
 	if (exact ||
-	    (end->is_address && !end->vport.name[0] && spec_has_within(spec, &end->address) &&
+	    (by_address && !end->vport.name[0] && spec_has_within(spec, &end->address) &&
 	     !spec_is_offered(spec, &end->address) && !streq(spec->name, end->other->given))) {
 		end->vport = *spec;
 		end->vport.nr_tags = 0;
@@ -79,11 +88,11 @@ static int find_end(const char *instance, const char *key, struct end *end)
 
 	if (!end->given)
 		return 0;
-	if (end->is_address) {
+	if (is_found_by_address(end)) {
 		select_by_address(&selection, &end->address);
 		select_with_prefixes(&selection);
 	} else {
-		select_by_name(&selection, end->given);
+		select_by_name(&selection, string_or(end->at, end->given));
 	}
 	r = naming_each_selected(instance, &selection, find_end_vport, end);
 	if (r == 0 && !end->is_address && !end->candidates)
@@ -93,6 +102,8 @@ static int find_end(const char *instance, const char *key, struct end *end)
 		return r;
 	if (!instance_exists(instance))
 		return pins_fail(instance, NULL, -ENOENT);
+	if (end->at && !streq(end->vport.name, end->at))
+		return fail_with(CODED(NO_VPORT, .vport = end->at));
 	if (end->vport.name[0] || end->is_address)
 		return 0;
 	/* Take it for a host name if it has a dot, which no vport's name has, and its last label
@@ -159,9 +170,9 @@ static int find_ends(const char *instance, const char *network, struct end *from
 		return fail_invalid("trace: \"%s\" is not the name of a network", network);
 	from->is_address = from->given && addr_parse(from->given, &from->address) == 0;
 	to->is_address = to->given && addr_parse(to->given, &to->address) == 0;
-	if (!from->is_address)
+	if (!is_found_by_address(from))
 		r = find_end(instance, "from", from);
-	if (r == 0 && !to->is_address)
+	if (r == 0 && !is_found_by_address(to))
 		r = find_end(instance, "to", to);
 	if (r < 0)
 		return r;
@@ -175,9 +186,9 @@ static int find_ends(const char *instance, const char *network, struct end *from
 			"name of one counts at the other. If a router or NAT joins them, "
 			"trace each with the address that it sees",
 			from->given, to->given);
-	if (from->is_address)
+	if (is_found_by_address(from))
 		r = find_end(instance, "from", from);
-	if (r == 0 && to->is_address)
+	if (r == 0 && is_found_by_address(to))
 		r = find_end(instance, "to", to);
 	return r;
 }
@@ -366,8 +377,8 @@ static int resolve_end(const struct dfw_context *context, struct arena *arena, s
 	return 0;
 }
 
-/* Appends the verdicts of one vport to `hops`. Captured frames have no given direction, so it is
- * derived from their MACs. Returns as dfw_run(). */
+/* Appends the verdicts of one vport to `hops`. Without a direction, that of each frame is derived
+ * from its MACs. Returns as dfw_run(). */
 static int trace_at(const struct dfw_context *context, struct arena *arena, const struct end *end,
 		    enum dfw_direction *direction, const struct string_list *frames,
 		    struct trace_hop_list *hops)
@@ -376,7 +387,7 @@ static int trace_at(const struct dfw_context *context, struct arena *arena, cons
 		.vport = end->vport.name,
 		.name = end->other->name,
 		.direction = direction,
-		.crafted = direction != NULL,
+		.crafted = !end->is_captured,
 	};
 	struct trace_hop hop = {}, more = {};
 	size_t at = 0;
@@ -499,7 +510,8 @@ static void explain_hops(const char *instance, struct arena *arena, struct trace
 static int trace_packet(const struct dfw_context *context, struct arena *arena,
 			const struct trace_arguments *arguments, struct trace_hop_list *hops)
 {
-	struct end from = {.given = arguments->from}, to = {.given = arguments->to};
+	struct end from = {.given = arguments->from ?: arguments->sender, .at = arguments->sender};
+	struct end to = {.given = arguments->to ?: arguments->receiver, .at = arguments->receiver};
 	struct string_list crafted = {};
 	int r;
 
@@ -522,7 +534,11 @@ static int trace_packet(const struct dfw_context *context, struct arena *arena,
 		return r;
 
 	if (arguments->frames) {
-		r = trace_at(context, arena, from.given ? &from : &to, NULL, arguments->frames,
+		struct end *end = from.given ? &from : &to;
+		enum dfw_direction direction = from.given ? DFW_OUT : DFW_IN;
+
+		end->is_captured = true;
+		r = trace_at(context, arena, end, end->at ? &direction : NULL, arguments->frames,
 			     hops);
 	} else {
 		r = craft_frame(context->instance, arena, arguments, &from, &to, &crafted);

@@ -13,6 +13,11 @@
 #define TRACE_ARGUMENTS_FIELDS(F)                                                                  \
 	F(optional_string, from, TENANT, "the sender: a vport, an address or a host name")         \
 	F(optional_string, to, TENANT, "the receiver, likewise")                                   \
+	F(optional_string, sender, TENANT,                                                         \
+	  "the vport that sends the packet, whichever has the address in from",                    \
+	  .refers_to = REF_VPORT)                                                                  \
+	F(optional_string, receiver, TENANT, "the vport at which it arrives, likewise",            \
+	  .refers_to = REF_VPORT)                                                                  \
 	F(optional_string, service, TENANT, "the packet's service and match fields, as in a rule") \
 	F(optional_string, network, TENANT,                                                        \
 	  "the packet's network, unless the name of a vport tells it")                             \

@@ -28,7 +28,7 @@ static const struct right rights[] = {
 	{.operation = "watch", .editor = true},
 	{.operation = "capture", .editor = true},
 	{.operation = "rules", .editor = true},
-	{.operation = "trace", .editor = true, .needed = "from to"},
+	{.operation = "trace", .editor = true, .needed = "from to sender receiver"},
 	{.operation = "flow-find"},
 
 	/* Vports. Only an operator gives out devices, addresses, profiles and modes. */
