@@ -13,12 +13,28 @@
 #include "common/base/word_list.h"
 #include "common/base/duration.h"
 #include "libdfw/model/policy/change_cause.h"
+#include "policy/policy.h"
 
 #define SAME_ACTION_S 10 /* the longest time between two entries of one action */
 
 static const char *object_name(const struct audit_entry *entry)
 {
 	return json_text_or(entry->arguments, "name", "");
+}
+
+/* Whether an operator's change of one VM or several has the tag that isolates them. */
+static bool sets_quarantine_tag(const json_t *change)
+{
+	const json_t *one;
+	size_t i;
+
+	json_array_foreach (json_object_get(change, "vms"), i, one)
+		if (json_text(json_object_get(one, "tag_changes"), POLICY_QUARANTINE))
+			return true;
+	if (json_object_get(change, "platform"))
+		return false;
+	return json_text(json_object_get(change, "tag_changes"), POLICY_QUARANTINE) ||
+	       json_text(json_object_get(change, "tags"), POLICY_QUARANTINE);
 }
 
 const char *audit_action_name(const struct audit_entry *entry)
@@ -41,6 +57,8 @@ const char *audit_action_name(const struct audit_entry *entry)
 		return "stage-abort";
 	if (streq(operation, "stage-prepare") || streq(operation, "stage-finish"))
 		return "policy-stage";
+	if (streq(operation, "vport-set") && sets_quarantine_tag(entry->arguments))
+		return "quarantine";
 	return operation;
 }
 
