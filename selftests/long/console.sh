@@ -397,7 +397,7 @@ blocks() {
 it "an address is blocked and unblocked" blocks
 forces_block() {
     fill address "$(ctl_on a -j vport list | jq -r '.[] | select(.name == "db1").ips[0]')" &&
-        shows "would cut off vport db1" && press "Block anyway" && press Unblock &&
+        shows "would cut off vport db1" && press "Do it anyway" && press Unblock &&
         shows "No addresses are blocked"
 }
 it "a block of a VM names it, and can be forced" forces_block

@@ -63,10 +63,10 @@ asks_to_confirm() {
 it "a colleague's change is named before it is confirmed" asks_to_confirm
 asks_to_waive() {
     bob rule add no: drop in service tcp 7009 &&
-        drafts 'wide: allow in service tcp 7009' && press "Review the change" && answers false &&
+        drafts 'wide: allow in service tcp 7009' && press "Review the change" &&
         press Apply button.primary && shows "that rule seen/no denies" .banner.bad &&
-        holds "!window.asked.includes('--force')" && lacks wide && answers true &&
-        press Apply button.primary && press Confirm && settled && in_policy wide
+        holds "!the('.banner', '--force')" && lacks wide &&
+        press "Do it anyway" && press Confirm && settled && in_policy wide
 }
 it "a change that would end a denial is made only after a question" asks_to_waive
 it "the page has had no errors" no_errors

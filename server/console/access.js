@@ -13,7 +13,7 @@ const wordsOf = text => text.split(/[\s,]+/).filter(Boolean);
 
 // ---- Blocks -------------------------------------------------------------------------------------
 
-const block = {address: '', seconds: '3600', reason: '', refused: null};
+const block = {address: '', seconds: '3600', reason: ''};
 const BLOCK_TIMES = [
   ['3600', '1 hour'],
   ['86400', '1 day'],
@@ -26,31 +26,20 @@ async function changeBlocks(operation, values, verb) {
   const text = `${verb} ${values.members.join(', ')}`;
   if (missing?.length)
     throw new Error(`${text}, but not yet on ${missing.map(({host}) => host).join(', ')}.`);
-  Object.assign(block, {address: '', reason: '', refused: null});
+  Object.assign(block, {address: '', reason: ''});
   return ignoredBy ? `${text}, but ${ignoredBy}.` : `${text}.`;
 }
 
-// A block that covers a VM or a host is refused with their names. Each refusal names its check,
-// which the user can then waive.
-async function addBlocks(force) {
-  const {address, seconds} = block;
-  try {
-    return await changeBlocks(
-      'group-add',
-      {
-        members: wordsOf(address),
-        seconds: Number(seconds) || null,
-        reason: block.reason.trim(),
-        force,
-      },
-      'Blocked',
-    );
-  } catch (error) {
-    const check = /--force=([a-z-]+)/.exec(error.message)?.[1];
-    if (check) Object.assign(block, {refused: address, force: [...force, check]});
-    throw error;
-  }
-}
+const addBlocks = () =>
+  changeBlocks(
+    'group-add',
+    {
+      members: wordsOf(block.address),
+      seconds: Number(block.seconds) || null,
+      reason: block.reason.trim(),
+    },
+    'Blocked',
+  );
 
 export function blocksTab() {
   const unblock = ({member, network}) =>
@@ -63,7 +52,7 @@ export function blocksTab() {
     h('p.dim', 'A block takes effect immediately on all hosts, ahead of all rules.'),
     may('group-add') &&
       form(
-        () => addBlocks([]),
+        addBlocks,
         h(
           'div.inline',
           textInput(block, 'address', 'Address or prefix', {required: true}),
@@ -71,11 +60,6 @@ export function blocksTab() {
           textInput(block, 'reason', 'Reason', {maxLength: 200}),
           h('button.danger', 'Block'),
         ),
-      ),
-    block.refused === block.address &&
-      h(
-        'p',
-        action('danger', 'Block anyway', () => addBlocks(block.force)),
       ),
     answer(query('group-show', {name: BLOCKED}), rows => [
       table(

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // Requests to dfw-api. Views read by query(), and change things by act().
 import {redraw} from './page.js';
+import {errorLines, inOwnWords} from './refusals.js';
 
 const LIVE_MS = 3000;
 const LATE_MS = 1000; // a late query waits for the others at most this long
@@ -8,7 +9,10 @@ const TIMEOUT_MS = 60000; // for the answer to a live query
 const REST = 10; // a query rests at least so many times as long as it took
 const NO_RESPONSE = 'The server is not responding.';
 
-export const session = {me: null, acting: false, outcome: null};
+// `generation` is the newest one that the page has seen, and `made` that of the running action.
+export const session = {me: null, acting: false, outcome: null, generation: 0, made: null};
+
+const lostAnswer = () => Promise.reject(Object.assign(new Error(NO_RESPONSE), {isLost: true}));
 
 // Returns a successful response. Throws an Error with the server's words.
 export async function send(path, body, signal, accept = 'application/json') {
@@ -17,12 +21,14 @@ export async function send(path, body, signal, accept = 'application/json') {
     headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw', Accept: accept},
     body: body && JSON.stringify(body),
     signal,
-  }).catch(() => Promise.reject(new Error(NO_RESPONSE)));
+  }).catch(lostAnswer);
   if (answer.ok) return answer;
   const json = await answer.json().catch(() => null);
-  if (answer.status === 401) location.reload(); // the server then shows the login
-  const places = (json?.errors ?? []).map(error => `\n${error.text}`).join('');
-  throw Object.assign(new Error((json?.detail ?? `HTTP ${answer.status}`) + places), {
+  if (answer.status === 401 && path !== 'login') location.reload(); // the server then shows the login
+  const detail = json?.detail ?? `HTTP ${answer.status}`;
+  throw Object.assign(new Error([inOwnWords(detail), ...errorLines(json?.errors)].join('\n')), {
+    check: /--force=([a-z-]+)/.exec(detail)?.[1],
+    isLost: !json && answer.status >= 502, // a proxy's own page
     passes: answer.status === 429,
     code: json?.code,
   });
@@ -31,9 +37,7 @@ export async function send(path, body, signal, accept = 'application/json') {
 // Like send(), but returns the answer's JSON.
 export async function request(path, body, signal) {
   const answer = await send(path, body, signal);
-  const json = await answer.json().catch(() => null);
-  if (signal?.aborted) throw new Error(NO_RESPONSE);
-  return json;
+  return answer.status === 204 ? null : answer.json().catch(lostAnswer);
 }
 
 const withoutEmpty = values =>
@@ -48,19 +52,14 @@ function ask(name, values, signal) {
   return request(`operations/${name}`, body, signal);
 }
 
-const WAIVABLE = ['lost-denial', 'void-denial'];
+let waived = []; // {operation, check} for the running action
 
-// Like ask(). If the check of denials refuses, the user decides whether that is meant.
-export async function call(name, values = {}, signal) {
-  const force = values.force ?? [];
-  try {
-    return await ask(name, values, signal);
-  } catch (error) {
-    if (!WAIVABLE.includes(error.code) || force.includes(error.code)) throw error;
-    error.message = error.message.replace(/ \(--before \S+\)|[,;][^,;]* give --force=\S+.*/g, '');
-    if (!confirm(`${error.message}\n\nMake the change anyway?`)) throw error;
-    return call(name, {...values, force: [...force, error.code]}, signal);
-  }
+// Like ask(), but without the checks that the user has waived.
+export function call(name, values = {}) {
+  const force = waived.filter(({operation}) => operation === name).map(({check}) => check);
+  return ask(name, force.length ? {...values, force} : values).catch(error =>
+    Promise.reject(Object.assign(error, {operation: name})),
+  );
 }
 
 // The queries that the page shows now, by their operation and arguments.
@@ -76,9 +75,9 @@ async function load(entry) {
   const reply = await ask(entry.name, entry.values, signal).catch(error => ({error}));
   if (turn !== entry.turn) return;
   const now = performance.now();
-  Object.assign(entry, {error: null, missing: null}, reply, {loading: false});
+  Object.assign(entry, {error: null, missing: null}, reply, {loading: false, outdated: false});
   if (!reply.error) entry.at = now;
-  if (entry.live || reply.error?.passes)
+  if (entry.live || reply.error?.passes || reply.error?.isLost || reply.missing?.length)
     entry.due = now + Math.max(reply.error ? LIVE_MS : entry.pause, REST * (now - start));
   redraw();
 }
@@ -86,7 +85,7 @@ async function load(entry) {
 // Returns {loading, result, error, missing, at} at once; the page is drawn again with the answer.
 // A live query is repeated while a view shows it, after at least `pause` milliseconds. After an
 // error it keeps its last result.
-// Any query is repeated if the user had too many calls under way.
+// Any query is repeated if the user had too many calls under way, or while an answer is missing.
 // A view is ready without its late queries. Another `version` asks again.
 export function query(
   name,
@@ -115,17 +114,44 @@ function refresh() {
   for (const entry of queries.values()) if (entry.live || !entry.loading) load(entry);
 }
 
+let policyState;
+
+// Takes a result of `status`. If the policy has changed, all queries are repeated, and are
+// `outdated` meanwhile. A sentence about an earlier generation is removed.
+export function noticeStatus({generation = 0, went_back_to: wentBack}) {
+  const state = [generation, wentBack].join();
+  if (state === policyState) return;
+  if (policyState) {
+    for (const entry of queries.values())
+      if (!entry.live && !entry.loading) load(Object.assign(entry, {outdated: true}));
+  }
+  policyState = state;
+  session.generation = generation;
+  const made = session.outcome?.generation;
+  if (made && (generation > made || (generation === made && wentBack))) session.outcome = null;
+}
+
 // Runs one action of the user at a time, and shows its error or the sentence that it returns.
-export async function act(action) {
+// If a check that may be waived has refused it, the outcome has `waive`, which repeats the action.
+export async function act(action, waivers = []) {
   if (session.acting) return;
-  Object.assign(session, {acting: true, outcome: null});
+  Object.assign(session, {acting: true, outcome: null, made: null});
+  waived = waivers;
   redraw();
   try {
     const text = await action();
-    session.outcome = text ? {text} : null;
+    session.outcome = text ? {text, generation: session.made} : null;
   } catch (error) {
-    session.outcome = {text: error.message, failed: true};
+    const {message, isLost, operation, check} = error;
+    const isNew = check && !waivers.some(one => one.operation === operation && one.check === check);
+    session.outcome = {
+      text: isLost ? `${message} It may have carried out the request all the same.` : message,
+      failed: true,
+      generation: session.made,
+      waive: isNew && (() => act(action, [...waivers, {operation, check}])),
+    };
   }
+  waived = [];
   session.acting = false;
   refresh();
   redraw();

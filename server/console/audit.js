@@ -18,6 +18,7 @@ import {
   table,
   toggle,
 } from './parts.js';
+import {inOwnWords} from './refusals.js';
 import {dateRange, duration, full, settingName, some, time, userName} from './words.js';
 
 const INLINE_DIFFS = 5; // the newest policy changes show their diff in the table
@@ -34,9 +35,12 @@ const idOf = entry => `${entry.time} ${entry.host ?? ''}`.trim();
 
 export const outcomeOf = entry => [
   badge(entry.outcome),
-  entry.error && h('div.remark.bad', entry.error),
+  entry.error && h('div.remark.bad', inOwnWords(entry.error)),
 ];
 
+const VERBS = {add: 'add', set: 'change', del: 'delete'};
+// Arguments that the row shows elsewhere, or that matter only between the hosts.
+const UNSHOWN = ['name', 'vm', 'nic', 'batch', 'without_host', 'keeps_reason', 'wait_ms', 'etag'];
 const TITLES = new Map(
   Object.entries({
     'policy-apply': 'Apply policy',
@@ -47,11 +51,32 @@ const TITLES = new Map(
     'stage-abort': 'Abort staging',
     'stage-promote': 'Apply staged policy',
     'stage-discard': 'Discard staged policy',
-    'vport-add': 'Add VM',
+    'vport-add': 'Add vport',
+    'vport-apply': 'Apply a list of vports',
+    'apply-here': 'Apply a list of vports',
+    'vport-grant': 'Grant addresses',
+    'vport-remove': 'Delete vport of a lost host',
+    'vm-set': 'Change VM',
+    'vm-set-here': 'Change VM',
+    'vm-undo': 'Undo an incomplete change of VMs',
+    'policy-edit': 'Apply policy',
+    'follower-write': "Update a platform's rules",
+    'machine-write': 'Change machines outside',
+    'machine-publish': 'Change machines outside',
+    'host-flow-kill': 'End flows',
+    'flow-kill': 'End flows',
+    'host-capture': 'Capture packets',
+    'migrate-prepare': 'Prepare a live migration',
+    'migrate-start': 'Start a live migration',
+    'migrate-activate': 'Complete a live migration',
+    'migrate-rollback': 'Cancel a live migration',
+    'cluster-reload': "Reload the cluster's settings",
+    'cluster-log-append': 'Record a decision of the cluster',
+    'dfwd-exit': 'Stop dfwd',
     'vport-set': 'Change VM',
     'vport-confirm': 'Keep enforcing',
     'vm-forget': 'Forget VM',
-    'vport-del': 'Delete VM',
+    'vport-del': 'Delete vport',
     'group-add': 'Add to group',
     'group-del': 'Remove from group',
     'token-add': 'Create token',
@@ -63,10 +88,19 @@ const TITLES = new Map(
   }),
 );
 
+// "machine-add" becomes "Add machine", and "cluster-invite" becomes "Cluster invite".
+function inWords(action) {
+  const words = action
+    .replace(/^(.*)-(add|set|del)$/, (_, noun, verb) => `${VERBS[verb]} ${noun}`)
+    .replaceAll('-', ' ');
+  return words[0].toUpperCase() + words.slice(1);
+}
+
 function titleOf({action, arguments: values}) {
   if (action === 'group-add' && values.name === 'dfw-blocked') return 'Block address';
   if (action === 'group-del' && values.name === 'dfw-blocked') return 'Unblock address';
-  return TITLES.get(action) ?? action;
+  if (values.nic && action.endsWith('quarantine')) return TITLES.get(action).replace('VM', 'NIC');
+  return TITLES.get(action) ?? inWords(action);
 }
 
 // Returns all log entries of an action. The first one describes it.
@@ -140,8 +174,10 @@ function changeOf(action, withDiff) {
     ];
   const cut = text => (withDiff || full || text.length <= 120 ? text : `${text.slice(0, 120)}…`);
   return Object.entries(values)
-    .filter(([key, value]) => key !== 'name' && value)
-    .map(([key, value]) => [h('span.dim', key), ' ', cut(asText(value)), ' ']);
+    .filter(([key, value]) => !UNSHOWN.includes(key) && value && asText(value))
+    .map(([key, value]) =>
+      h('div', h('span.dim', `${key.replaceAll('_', ' ')}: `), cut(asText(value))),
+    );
 }
 
 const details = action =>

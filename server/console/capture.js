@@ -12,6 +12,9 @@ const SNAPLEN = 262144;
 // The running capture. It goes on while the user looks at other pages.
 let running = null;
 
+export const isCapturing = () => running !== null;
+addEventListener('beforeunload', event => running && event.preventDefault());
+
 const words = (...numbers) => new Uint8Array(new Uint32Array(numbers).buffer);
 const halves = (...numbers) => new Uint8Array(new Uint16Array(numbers).buffer);
 const padded = bytes => [bytes, new Uint8Array(-bytes.length & 3)];

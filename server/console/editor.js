@@ -2,6 +2,7 @@
 // The text of a policy in CodeMirror, with the server's errors in their places.
 import CodeMirror from 'codemirror';
 import {Component, createRef} from 'preact';
+import {editsOf, tooDifferent} from './lines.js';
 import {h} from './page.js';
 
 const words = list => new RegExp(`^(${list.replaceAll(' ', '|')})$`);
@@ -44,7 +45,8 @@ class Editor extends Component {
     this.editor.getScrollerElement().tabIndex = 0; // for scrolling with the keyboard
     this.editor.on(
       'change',
-      (editor, {origin}) => origin === 'setValue' || this.props.onEdit(editor.getValue()),
+      (editor, {origin}) =>
+        ['setValue', 'merge'].includes(origin) || this.props.onEdit(editor.getValue()),
     );
     this.marks = [];
     this.show(this.props);
@@ -55,15 +57,32 @@ class Editor extends Component {
     return false;
   }
 
-  show({text, remarks, line, readOnly}) {
+  // Changes only the lines that differ, so that the cursor stays with its text. A change that comes
+  // from a linked document shifts the undo history, and is itself no step of it.
+  merge(text) {
+    const own = this.editor.getDoc();
+    const linked = own.linkedDoc({sharedHist: false});
+    for (const {start, end, lines} of editsOf(own.getValue().split('\n'), text).toReversed()) {
+      const [from, to, written] =
+        end < linked.lineCount()
+          ? [{line: start, ch: 0}, {line: end, ch: 0}, [...lines, '']]
+          : [{line: start - 1}, {line: end - 1}, start ? ['', ...lines] : lines];
+      linked.replaceRange(written.join('\n'), from, to, 'merge');
+    }
+    own.unlinkDoc(linked);
+  }
+
+  show({file, text, remarks, line, readOnly}) {
     const {editor} = this;
     const replaced = text !== editor.getValue() && text !== this.text;
     this.text = text;
     editor.setOption('readOnly', Boolean(readOnly));
-    if (replaced) {
+    if (replaced && file === this.file && !tooDifferent(editor.getValue(), text)) this.merge(text);
+    else if (replaced) {
       editor.setValue(text);
       editor.clearHistory(); // or Undo would bring the text of another file
     }
+    this.file = file;
     if (replaced || JSON.stringify(remarks) !== this.remarks) {
       this.remarks = JSON.stringify(remarks);
       for (const mark of this.marks) mark.clear();
@@ -100,5 +119,6 @@ class Editor extends Component {
   }
 }
 
-// props: {text, onEdit(text), remarks: [{line, column, text, tone}], line: to go to, readOnly}
+// props: {file, text, onEdit(text), remarks: [{line, column, text, tone}], line: to go to,
+// readOnly}
 export const editor = props => h(Editor, props);

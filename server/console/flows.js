@@ -33,16 +33,24 @@ const byRule = ({reason}) => /^(rule$|default$|reject)/.test(reason);
 
 // ---- The trace of a packet ----------------------------------------------------------------------
 
+// A packet that a guard has stopped on its way out may have the address of another VM.
+const senderOf = item =>
+  item.reason && !byRule(item) && item.direction === 'out' ? item.vport : item.src_name;
+
 // The packet is in the address: trace_from, trace_to, trace_service and trace_network.
-const trace = item =>
-  change({
-    trace: +Boolean(item),
-    trace_from: item?.src_name ?? item?.src,
-    trace_to: item?.dst_name ?? item?.dst,
-    trace_service: item && port(item),
-    trace_network: item?.network,
-    drop: item?.reason && dropId(item),
-  });
+const fieldsOf = item => ({
+  trace_from: senderOf(item) ?? item.src,
+  trace_to: item.dst_name ?? item.dst,
+  trace_service: port(item),
+  trace_network: item.network,
+});
+
+let opened = null; // the drop of the panel, which newer ones may push out of the list
+
+function trace(item) {
+  opened = item?.reason ? item : null;
+  change({trace: +Boolean(item), ...fieldsOf(item ?? {}), drop: opened && dropId(opened)});
+}
 
 function hop({vport, host, open}, frame) {
   return h(
@@ -99,8 +107,9 @@ function provenRemedy(question, {rules, proof}) {
 }
 
 function remedy(frames) {
-  const stop = frames.find(frame => frame.verdict !== 'pass' || frame.would_drop);
-  if (!stop?.advised_rule) return null;
+  const stops = frames.filter(frame => frame.verdict !== 'pass' || frame.would_drop);
+  const [stop] = stops;
+  if (!stop || !stops.every(frame => frame.advised_rule)) return null;
   if (!may('policy-suggest')) return ownRemedy(stop);
   const {proto, source, destination} = stop;
   const number = stop.icmp_type ?? (destination.port || null);
@@ -117,14 +126,67 @@ function remedy(frames) {
   return answer(suggested, result => provenRemedy(question, result));
 }
 
-export function tracePanel(
-  {trace_from: from, trace_to: to, trace_service: service, ...values},
-  drop,
-) {
-  const steps = hops => [
-    remedy(hops.flatMap(({frames}) => frames)),
+// The log may have a frame's VLAN tag apart.
+function taggedFrame({frame, vlan}) {
+  if (!vlan || frame.startsWith('8100', 24)) return frame;
+  return `${frame.slice(0, 24)}8100${vlan.toString(16).padStart(4, '0')}${frame.slice(24)}`;
+}
+
+// Returns the arguments of `trace` for a dropped packet, at the vport that has dropped it; or null.
+// Only operators get the frame. One with ports cannot be replayed, since checksum offload leaves
+// its checksum unfinished.
+function packetOf(drop) {
+  const at = {[drop.direction === 'out' ? 'sender' : 'receiver']: drop.vport};
+  const isWhole = drop.frame?.length === 2 * drop.frame_bytes;
+  if (!byRule(drop) && isWhole && !drop.dport) return {...at, frames: [taggedFrame(drop)]};
+  if (!drop.src || !drop.dst) return null;
+  return {...at, from: drop.src, to: drop.dst, service: port(drop), network: drop.network};
+}
+
+const UNTRACED = 'No rule has dropped this packet, so no rule would allow it.';
+
+function traceSteps(hops, offersRule) {
+  const frames = hops.flatMap(vport => vport.frames);
+  return [
+    offersRule && remedy(frames),
     hops.map(vport => vport.frames.map(frame => hop(vport, frame))),
   ];
+}
+
+// A trace that does not meet the guard is that of another packet, and so is any other vport's part.
+function guardSteps(hops, drop) {
+  const own = hops.filter(({frames}) => frames.some(({reason}) => reason === drop.reason));
+  if (own.length) return traceSteps(own, false);
+  return note(
+    'warn',
+    `${UNTRACED} A trace does not repeat ${drop.reason}: that depended on the packet's headers, `,
+    'on its connection, or on settings that have changed since.',
+  );
+}
+
+function traceOf(values, drop) {
+  const {trace_from: from, trace_to: to, trace_service: service, trace_network: network} = values;
+  if (drop) {
+    const packet = packetOf(drop);
+    if (!packet) return h('p.dim', UNTRACED);
+    return answer(query('trace', packet), hops =>
+      byRule(drop) ? traceSteps(hops, true) : guardSteps(hops, drop),
+    );
+  }
+  if (!from || !to || !service)
+    return h('p.dim', 'Enter a source, destination and service, such as web1, db1 and tcp 5432.');
+  const isLost = values.drop && !opened;
+  return answer(query('trace', {from, to, service, network}), hops => [
+    isLost && note('warn', 'The drop is not in the list, so this is a trace of a similar packet.'),
+    traceSteps(hops, !isLost),
+  ]);
+}
+
+// `listed` has the drops that the address may name.
+export function tracePanel(values, listed = []) {
+  if (!opened || dropId(opened) !== values.drop) opened = listed.find(chosen);
+  const isUnedited = ([name, value]) => (values[name] ?? '') === (value ?? '');
+  const drop = opened && Object.entries(fieldsOf(opened)).every(isUnedited) ? opened : null;
   return panel(
     drop ? 'Drop' : 'Trace',
     () => trace(null),
@@ -133,6 +195,7 @@ export function tracePanel(
         Time: time(drop.time),
         At: `${drop.vport}, ${drop.direction}`,
         'Also at': drop.also_at?.join(', '),
+        'Source address': drop.src,
         'Source MAC': drop.mac,
         'ARP sender': drop.arp_sender,
         Target: drop.target,
@@ -145,16 +208,12 @@ export function tracePanel(
     ],
     h(
       'div.toolbar',
+      {key: 'fields'},
       field('trace_from', 'From'),
       field('trace_to', 'To'),
       field('trace_service', 'Service'),
     ),
-    from && to && service
-      ? answer(
-          query('trace', {from, to, service, network: values.trace_network}, {live: false}),
-          steps,
-        )
-      : h('p.dim', 'Enter a source, destination and service, such as web1, db1 and tcp 5432.'),
+    traceOf(values, drop),
   );
 }
 
@@ -237,6 +296,7 @@ export const dropTable = (all, asked) => [
       Verdict: drop =>
         badge(drop.would_drop ? 'would drop' : drop.action === 'reject' ? 'rejected' : 'dropped'),
       ...FLOW_COLUMNS,
+      From: drop => FLOW_COLUMNS.From({...drop, src_name: senderOf(drop)}),
       At: drop =>
         `${drop.vport}, ${drop.direction}${drop.also_at ? ` (+${drop.also_at.length})` : ''}`,
       Cause: drop => (byRule(drop) ? ruleLink(drop.rule) : drop.reason),
@@ -276,6 +336,6 @@ export function dropsView(values) {
           h('p.dim', `${count(drops.left_out, 'more drop')} exceeded the logging rate limit.`),
       ]),
     ),
-    values.trace && tracePanel(values, rows.find(chosen)),
+    values.trace && tracePanel(values, rows),
   ];
 }

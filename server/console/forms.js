@@ -20,9 +20,11 @@ export function form(submit, ...controls) {
   return h('form.form', {onSubmit}, controls);
 }
 
+// Without the key, Preact may reuse another field's element, and reset its limits to 0.
 export const textInput = (values, name, label, attributes) =>
   h(
     'label',
+    {key: name},
     label,
     h('input', {
       name,

@@ -13,7 +13,7 @@ const namesIn = (...lists) => [...new Set(lists.flat().map(file => file.name))];
 export const sameFiles = (a, b) => namesIn(a, b).every(name => textOf(a, name) === textOf(b, name));
 
 // Estimates the differences from pairs of adjacent lines, so that reordering counts too.
-function tooDifferent(a, b) {
+export function tooDifferent(a, b) {
   const pairs = text => new Set(text.split('\n').map((line, i, all) => `${line}\n${all[i + 1]}`));
   return pairs(a).symmetricDifference(pairs(b)).size > MAX_DIFFERENCES;
 }
@@ -29,7 +29,7 @@ function compare(name, old = '', now = '') {
 }
 
 // Returns [{start, end, lines}]: `lines` replace the original lines from `start` up to `end`.
-function editsOf(original, text) {
+export function editsOf(original, text) {
   const edits = [];
   let at = 0;
   for (const {added, removed, value} of diffArrays(original, text.split('\n'))) {

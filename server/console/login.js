@@ -18,7 +18,9 @@ async function ask(path, body) {
   }).catch(() => null);
   const json = await answer?.json().catch(() => null);
   if (answer?.ok) return json;
-  showError(json?.detail ?? 'The server does not answer.');
+  if (path === 'login' && answer?.status === 401)
+    showError('This token is not valid. It may be mistyped, expired or revoked.');
+  else showError(json?.detail ?? 'The server does not answer.');
   return null;
 }
 

@@ -5,8 +5,9 @@
  * (c) Kevin Decker, under the 3-clause BSD licence. The copyright file of dfw's packages has the
  * licences' texts. */
 import {tokensView} from './access.js';
-import {awaited, call, request, session, settleQueries} from './api.js';
+import {act, awaited, call, noticeStatus, request, session, settleQueries} from './api.js';
 import {auditView} from './audit.js';
+import {isCapturing} from './capture.js';
 import {enforcementCountdown, unconfirmedVms} from './enforce.js';
 import {checkUp, hostStatus, hostsView} from './fleet.js';
 import {dropsView, flowsView} from './flows.js';
@@ -16,7 +17,7 @@ import {address, h, link, mount, redraw} from './page.js';
 import {action, may, note, timer} from './parts.js';
 import {policyView} from './policy.js';
 import {reportView} from './report.js';
-import {WAIT_MS, applied} from './review.js';
+import {WAIT_MS, applied, hasDraft} from './review.js';
 import {vmsView} from './vms.js';
 import {count, userName} from './words.js';
 
@@ -36,11 +37,25 @@ const VIEWS = new Map(
   }),
 );
 
-async function logOut() {
-  await request('logout', {});
+// Ends this user's work by `logout` or `login`. The next user finds nothing of it.
+async function leave(path, body) {
+  if (isCapturing()) throw new Error("A capture is running. Stop it on a VM's page first.");
+  if (hasDraft() && !confirm(`Log ${session.me.name} out, and discard the draft?`)) return;
+  await request(path, body);
   sessionStorage.clear();
   location.reload();
 }
+
+const logOut = () => leave('logout', {});
+
+// A link that ends in #token=TOKEN replaces the user. The token leaves the address bar at once.
+function takeToken() {
+  const [, token] = location.hash.match(/^#token=(.*)/) ?? [];
+  if (token !== undefined) history.replaceState(null, '', '#matrix');
+  return token;
+}
+
+const followLink = token => token && act(() => leave('login', {token}));
 
 function switchTheme() {
   const {dataset} = document.documentElement;
@@ -128,21 +143,21 @@ function countdown({result: status, at}) {
 
 // Says so if the page shows less than all, or an older state.
 function gaps(queries) {
-  const texts = queries.flatMap(({error, result, missing}) => [
-    ...(error && result !== undefined ? [`This page is out of date. ${error.message}`] : []),
-    ...(missing ?? []).map(
-      ({host, error: why}) =>
-        `This page is incomplete. ${host ? `Host ${host}` : 'Other hosts'}: ${why}`,
-    ),
-  ]);
-  return [...new Set(texts)]
-    .filter(text => !texts.some(other => other.startsWith(`${text};`)))
+  const failed = queries.find(({error, result}) => error && result !== undefined);
+  const byHost = Map.groupBy(
+    queries.flatMap(({missing}) => missing ?? []),
+    ({host}) => (host ? `Host ${host}` : 'Other hosts'),
+  );
+  return [
+    ...(failed ? [`This page is out of date. ${failed.error.message}`] : []),
+    ...[...byHost].map(([host, [{error}]]) => `This page is incomplete. ${host}: ${error}`),
+  ]
     .slice(0, 4)
     .map(text => h('div.banner.bad', text));
 }
 
 function outcome() {
-  const {text, failed} = session.outcome;
+  const {text, failed, waive} = session.outcome;
   const close = () => {
     session.outcome = null;
     redraw();
@@ -151,6 +166,7 @@ function outcome() {
     'div.banner.outcome',
     {class: failed ? 'bad' : 'good'},
     h('span', text),
+    waive && h('button.danger', {onClick: waive}, 'Do it anyway'),
     h('button.quiet', {onClick: close, 'aria-label': 'Dismiss'}, '✕'),
   );
 }
@@ -159,6 +175,7 @@ function page() {
   const values = address();
   const [title, view] = VIEWS.get(values.view) ?? VIEWS.get('matrix');
   const status = may('status') ? hostStatus({late: true}) : {};
+  if (status.result) noticeStatus(status.result);
   const problems = may('doctor') ? checkUp() : {};
   const unconfirmed = unconfirmedVms();
   let content;
@@ -196,12 +213,14 @@ addEventListener('keydown', event => {
   document.querySelector('input[type=search]')?.focus();
 });
 addEventListener('hashchange', () => (session.outcome = null));
+addEventListener('popstate', () => followLink(takeToken()));
 
 if (localStorage.theme) document.documentElement.dataset.theme = localStorage.theme;
-if (location.hash.startsWith('#token=')) history.replaceState(null, '', '#matrix');
+const token = takeToken();
 try {
   session.me = await request('me');
   mount(page);
+  followLink(token);
 } catch (error) {
   mount(() => note('bad', error.message));
 }

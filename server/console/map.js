@@ -356,7 +356,7 @@ function footer(folded, shown, all, start) {
 // VMs, including those that have no card.
 function suggest({ago_ms, before_ms, sum_by, tag, addr, ends: [filter] = []}, ends) {
   return openDraft(() =>
-    fetchSuggestion({ago_ms, before_ms, ends, ends_by: sum_by, tag, addr, filter}),
+    fetchSuggestion({ago_ms, before_ms, ends, ends_by: sum_by, tag, addr, filter, anew: true}),
   );
 }
 

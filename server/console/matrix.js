@@ -7,7 +7,7 @@ import {KINDS, cellsOf, isOfKind} from './cells.js';
 import {change, h} from './page.js';
 import {choice, enterPanel, field, note, toggle} from './parts.js';
 import {pathPanel} from './path.js';
-import {draftBar, draftTexts} from './review.js';
+import {draftBar, draftTexts, policyErrors} from './review.js';
 import {RANGES, count, number, rangeMs, time} from './words.js';
 
 const PAUSE_MS = 10000;
@@ -205,7 +205,8 @@ export function matrixView(values) {
         policy && toggle('active', 'Without the draft'),
         asked.loading ? h('span.dim.last.loading', 'Proving…') : report && scope(report),
       ),
-      !report && asked.error && note('bad', asked.error.message),
+      !report &&
+        asked.error && [note('bad', asked.error.message), question.policy && policyErrors(policy)],
       report && matrix(report, values),
     ),
     from.length && to.length

@@ -3,7 +3,7 @@
 import {call, query} from './api.js';
 import {sameFiles} from './lines.js';
 import {h} from './page.js';
-import {full, quoted} from './words.js';
+import {count, full, quoted} from './words.js';
 
 let changed = null; // the result of the last change, which saves a request and a flicker
 
@@ -23,7 +23,13 @@ export function outlineOfChanges({main, files}, {changes}) {
 // Returns the files after one change of policy-draft. Throws if the server refuses it.
 export async function changedFiles({main, files}, change) {
   const {result} = await call('policy-draft', {main, files, change});
-  if (result.errors.length) throw new Error(result.errors.join('\n'));
+  const uses = result.errors.filter(text => /^unknown (group|service) /.test(text)).length;
+  if (uses && change.verb === 'delete')
+    throw new Error(
+      `The ${change.kind} ${change.name} is still used in ${count(uses, 'place')}. ` +
+        'Remove it from those rules and groups first.',
+    );
+  if (result.errors.length) throw new Error([...new Set(result.errors)].join('\n'));
   changed = result;
   return result.files;
 }

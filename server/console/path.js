@@ -26,7 +26,8 @@ async function changePath(question, change) {
 // ---- Denied flows -------------------------------------------------------------------------------
 
 // No flow is ticked at first: among the attempts may be an intruder's.
-const ticked = new Set();
+const ticked = new Set(JSON.parse(sessionStorage.ticked ?? '[]'));
+const keepTicks = () => (sessionStorage.ticked = JSON.stringify([...ticked]));
 
 const flowId = row => `${row.from.name} ${row.to.name} ${port(row)}`;
 
@@ -54,6 +55,7 @@ async function allow(rows) {
     return files;
   });
   ticked.clear();
+  keepTicks();
   const texts = added.map(rule => `from ${rule.from} to ${rule.to} service ${rule.service}`);
   return `The draft allows ${texts.join('; ')}. Both ends then pass it, and no assertion breaks.`;
 }
@@ -62,6 +64,7 @@ function tick(rows, label) {
   const checked = rows.every(row => ticked.has(flowId(row)));
   const onChange = () => {
     for (const row of rows) ticked[checked ? 'delete' : 'add'](flowId(row));
+    keepTicks();
     redraw();
   };
   return h('input', {type: 'checkbox', 'aria-label': label, checked, onChange});

@@ -7,13 +7,14 @@ import {textDiff} from './lines.js';
 import {close, groupsTab, objectPanel, servicesTab} from './objects.js';
 import {outlineOf} from './outline.js';
 import {change, h} from './page.js';
-import {answer, badge, heading, isEditor, may, note, panel, table, tabs, to} from './parts.js';
+import {answer, badge, heading, isEditor, may, panel, table, tabs, to} from './parts.js';
 import {
   activePolicy,
   applyForm,
   draftBar,
   editTab,
   hasDraft,
+  policyErrors,
   review,
   reviewTab,
   stagedTab,
@@ -144,12 +145,7 @@ function outlineTab(tab, values) {
   let details = null;
   const content = answer(workingPolicy(), policy =>
     answer(outlineOf(policy), outline => {
-      if (outline.errors.length)
-        return note(
-          'bad',
-          `The policy has errors: ${outline.errors[0]}. `,
-          to({view: 'policy', tab: 'edit'}, 'Edit the text'),
-        );
+      if (outline.errors.length) return [draftBar(), policyErrors(policy)];
       details = objectPanel(policy, outline);
       return [h('div.sticky', draftBar()), tab(values, {policy, outline})];
     }),

@@ -1,8 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 // The segmentation report. The server writes the page, so that it equals that of `dfwctl report`.
-import {query} from './api.js';
+import {call, query} from './api.js';
 import {h, save} from './page.js';
-import {answer, choice, field, heading} from './parts.js';
+import {action, answer, choice, field, heading, note} from './parts.js';
 import {RANGES, rangeMs} from './words.js';
 
 // The address bar belongs to the console, so a link within the page only scrolls.
@@ -34,8 +34,11 @@ export function reportView({by, only, last = '30d'}) {
     {live: false},
   );
   const periods = Object.entries(RANGES).map(([value, [text]]) => [value, `Last ${text}`]);
-  const download = () =>
-    save(new Blob([report.result.html], {type: 'text/html'}), 'dfw-report.html');
+  // The page may be some seconds behind the policy, which the file must not be.
+  const download = async () => {
+    const {result} = await call('report', report.values);
+    save(new Blob([result.html], {type: 'text/html'}), 'dfw-report.html');
+  };
   return h(
     'div.content',
     heading('Report'),
@@ -44,8 +47,9 @@ export function reportView({by, only, last = '30d'}) {
       field('by', 'By tag', {hint: report.result?.sum_by}),
       field('only', 'Only', {hint: 'zones, with commas'}),
       choice('last', 'Period', periods, '30d'),
-      h('button.primary', {onClick: download, disabled: !report.result}, 'Download'),
+      action('primary', 'Download', download, !report.result),
     ),
+    report.outdated && note('warn', 'The policy has changed. The report is being written again.'),
     answer(report, ({html}) => h('div.report', {ref: element => show(element, html)})),
   );
 }

@@ -9,7 +9,7 @@ import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
 import {fetchSuggestion, suggestionControls} from './suggestion.js';
 import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
-import {count, findingText, number, service, time} from './words.js';
+import {count, findingText, number, service, time, userName} from './words.js';
 
 export const WAIT_MS = 20000; // for all hosts to enforce a policy
 const PAUSE_MS = 400; // after the last key, before the text is checked
@@ -24,7 +24,11 @@ let draft = JSON.parse(sessionStorage.draft ?? null);
 let checked = draft;
 let reviewed = null;
 let timer;
-let suggestion = null; // the one that the draft was made from
+let suggestion = JSON.parse(sessionStorage.suggestion ?? null); // the draft was made from it
+let isStored = true;
+addEventListener('beforeunload', event => isStored || event.preventDefault());
+
+const form = {comment: '', seconds: '120', subject: null}; // of applyForm()
 
 export const hasDraft = () => draft !== null;
 const texts = ({main, files}) => ({main, files});
@@ -32,16 +36,20 @@ const texts = ({main, files}) => ({main, files});
 function keep(next) {
   draft = next;
   reviewed = null;
+  form.comment = '';
   try {
     sessionStorage.draft = JSON.stringify(draft);
+    sessionStorage.suggestion = JSON.stringify(suggestion);
+    isStored = true;
   } catch {
     sessionStorage.clear(); // too large: it lasts until a reload
+    isStored = false;
   }
 }
 
-function reset(next) {
+function reset(next, origin = null) {
   clearTimeout(timer);
-  suggestion = null;
+  suggestion = origin;
   checked = next;
   keep(next);
 }
@@ -61,9 +69,8 @@ function firstChange(before, after) {
 async function replaceDraft(make) {
   const {result: active} = await call('policy-text', {to_edit: true});
   const made = await make(active);
-  reset({...draftOf(active), ...texts(made)});
+  reset({...draftOf(active), ...texts(made)}, made.question ? made : null);
   reviewed = draft;
-  if (made.question) suggestion = made;
   return firstChange(active.files, draft.files);
 }
 
@@ -73,7 +80,8 @@ export async function openDraft(make) {
 }
 
 async function reviseSuggestion(question) {
-  if (draft.files !== suggestion.files && !confirm('Discard your changes to the text?')) return;
+  if (!sameFiles(draft.files, suggestion.files) && !confirm('Discard your changes to the text?'))
+    return;
   await replaceDraft(() => fetchSuggestion(question));
 }
 
@@ -109,8 +117,16 @@ function followActive(active) {
   const renamed = files => (files.length === 1 ? [{...files[0], name: next.main}] : files);
   const files = mergeFiles(renamed(draft.original), next.files, renamed(draft.files));
   if (!files) conflict = next;
-  else if (sameFiles(files, next.files)) reset(null);
-  else reset({...next, files, merged: true});
+  else if (sameFiles(files, next.files)) {
+    reset(null);
+    const text = `The active policy has all changes of your draft, in generation ${next.base}.`;
+    session.outcome = {text, generation: next.base};
+  } else {
+    const {comment} = form;
+    const isUnedited = suggestion && sameFiles(draft.files, suggestion.files);
+    reset({...next, files, merged: true}, isUnedited ? {...suggestion, files} : suggestion);
+    form.comment = comment;
+  }
 }
 
 // Returns a query for the draft, or for the active policy in the form of a draft.
@@ -277,6 +293,7 @@ export function review(policy, next, rollback) {
 
 // Returns the sentence for a change of the policy. Throws unless all hosts enforce it.
 export function applied({result, missing}) {
+  session.made = result.generation;
   const late = [...(result.hosts ?? []).filter(host => !host.realised), ...(missing ?? [])];
   if (late.length || result.realised === false)
     throw new Error(
@@ -290,7 +307,6 @@ export function applied({result, missing}) {
   );
 }
 
-const form = {comment: '', seconds: '120'};
 export const COUNTDOWNS = [
   ['30', '30 seconds'],
   ['120', '2 minutes'],
@@ -298,16 +314,44 @@ export const COUNTDOWNS = [
   ['', 'No automatic rollback'],
 ];
 
+const INQUIRIES = 15;
+const INQUIRY_MS = 2000;
+
+// After a lost answer, looks in the history for the user's change since the generation `base`.
+// Returns it like the answer, or throws.
+async function findOutcome(base, comment) {
+  const isOwn = row =>
+    row.generation > base &&
+    userName(row.who) === session.me.name &&
+    (row.comment ?? '') === comment;
+  let history;
+  for (let i = 0; i < INQUIRIES; i++) {
+    await new Promise(resolve => setTimeout(resolve, INQUIRY_MS));
+    history = await call('policy-history').catch(() => null);
+    const own = history?.result.find(isOwn);
+    if (own) return {result: {generation: own.generation}};
+  }
+  throw new Error(
+    history
+      ? 'The answer was lost, and the history does not have the change: it was not applied.'
+      : 'The server is not responding. When it does, History tells whether the change was applied.',
+  );
+}
+
 // The controls that run a writing operation. `more` has further buttons.
 export function applyForm(text, operation, values, {done, more, countdown = true} = {}) {
   const confirms = countdown && may('policy-confirm');
+  const subject = [operation, values.generation].join();
+  if (subject !== form.subject) Object.assign(form, {subject, comment: ''});
   const run = async () => {
+    const base = values.base ?? session.generation;
+    const comment = form.comment.trim();
     const reply = await call(operation, {
       ...values,
-      comment: form.comment,
+      comment,
       wait_ms: WAIT_MS,
       confirm_s: (confirms && Number(form.seconds)) || null,
-    });
+    }).catch(error => (error.isLost ? findOutcome(base, comment) : Promise.reject(error)));
     form.comment = '';
     done?.();
     go({view: 'policy'});
@@ -366,7 +410,17 @@ function remarkList(remarks, values) {
   ];
 }
 
-const discardButton = () => action('quiet', 'Discard the draft', () => reset(null));
+// Shows why a policy is not valid, with a link to each line.
+export const policyErrors = policy =>
+  answer(query('policy-check', texts(policy), {live: false}), ({errors}) =>
+    remarkList(remarksOf({errors}), {view: 'policy', tab: 'edit'}),
+  );
+
+function discardDraft() {
+  if (confirm('Discard your draft? That cannot be undone.')) reset(null);
+}
+
+const discardButton = () => action('quiet', 'Discard the draft', discardDraft);
 const MERGED = 'The active policy has changed, and the change was merged into your draft.';
 const CONFLICT = 'The active policy has changed in the same lines as your draft.';
 
@@ -447,6 +501,7 @@ export function editTab(values, status) {
             name => change({file: name}),
           ),
         editor({
+          file: policy.files.length > 1 && file.name,
           text: file.text,
           line: Number(values.line),
           readOnly: !may('policy-edit') || file.name.startsWith('/dfw-follow/'),
@@ -516,7 +571,9 @@ function stageReport({staged_at: since, decided, missed, differences}) {
 export function stagedTab(_values, status) {
   if (!status?.staged_policy) return h('p.empty', 'No policy is staged.');
   const discard = async () => {
+    if (!confirm('Discard the staged policy?')) return;
     await call('stage-discard');
+    form.comment = '';
     go({view: 'policy', tab: 'edit'});
   };
   const promote = staged =>

@@ -5,6 +5,7 @@ import {call, query} from './api.js';
 import {captureButton} from './capture.js';
 import {effects} from './effects.js';
 import {changeVms, previewEnforcing, readinessTab} from './enforce.js';
+import {hostStatus} from './fleet.js';
 import {activeFlows, dropTable, tracePanel} from './flows.js';
 import {form, textInput} from './forms.js';
 import {chips, outlineOf, rulesByName} from './outline.js';
@@ -54,6 +55,17 @@ function withNics(vms, show) {
   const ids = new Set(vms.map(vm => vm.id));
   const listing = query('vport-list', {match: vms.length === 1 ? vms[0].name : null});
   return answer(listing, vports => show(vports.filter(vport => ids.has(vmId(vport)))));
+}
+
+// Returns a query for a vport. If its host does not answer, that is the cluster's last record of
+// it, with `isAway`.
+function vportOf(name) {
+  const own = query('vport-show', {vport: name});
+  if (own.loading || (own.result && !own.error)) return own;
+  const listing = query('vport-list', {match: name});
+  const listed = listing.result?.find(vport => vport.name === name);
+  if (listing.loading) return own.result ? own : listing;
+  return listed ? {result: {...listed, isAway: true}} : own;
 }
 
 const recordOf = vport => query('vm-show', {name: vmId(vport)});
@@ -137,6 +149,9 @@ function tagEditor(vports) {
     );
   const preview = () => {
     const [key, value] = typed.tag.trim().split(/=(.*)/);
+    if (key.trim() === QUARANTINE)
+      throw new Error('To isolate a VM, press "Quarantine" on its page.');
+    if (OWN_TAG.test(key)) throw new Error('Tags that begin with dfw- belong to dfw itself.');
     propose({vports, key, value});
   };
   const input = () =>
@@ -181,11 +196,18 @@ function modeButtons(vports) {
 
 function quarantine(vport, nics) {
   const name = vmName(vport);
-  const isClosed = nic => QUARANTINE in (nic.tags ?? {});
+  // The tags are those of the host's last report, but each host knows the cluster's quarantines.
+  const decided = vport.isAway && may('status') && hostStatus().result?.quarantines;
+  const isClosed = nic =>
+    decided ? decided.some(one => one.vm_id === vmId(nic)) : QUARANTINE in (nic.tags ?? {});
   const run = (operation, text, values) => async () => {
-    await call(operation, {name: vmId(vport), ...values});
+    const {missing} = await call(operation, {name: vmId(vport), ...values});
     typed.reason = '';
-    return text;
+    if (!missing?.length) return text;
+    return (
+      `${text} Host ${vport.host} does not answer, and learns that when it returns. ` +
+      'It holds at once if the VM starts on another host.'
+    );
   };
   const begin = run('quarantine', `${name} is in quarantine.`, {reason: typed.reason.trim()});
   return (
@@ -290,7 +312,7 @@ function vmTab({vm, tab}) {
   if (tab === 'flows')
     return answer(query('flow-list', {addr: vm, sort: 'rate', most: most()}), activeFlows);
   if (tab === 'drops')
-    return answer(query('drops', {addr: vm, last: most(), hides: true}), dropTable);
+    return answer(query('drops', {addr: vm, last: most(), hides: true, advice: true}), dropTable);
   if (tab === 'sources')
     return answer(query('vport-show', {vport: vm}), vport =>
       vport.type
@@ -314,8 +336,7 @@ function vmControls(vport, listed) {
       others.map(nic => h('p', to({view: 'vms', vm: nic.name}, nic.name), ' ', badge(nic.state))),
       h('p.dim', 'Tags, mode and quarantine apply to all NICs.'),
     ],
-    tagEditor(nics),
-    modeButtons(nics),
+    !vport.isAway && [tagEditor(nics), modeButtons(nics)],
     quarantine(vport, nics),
   ];
 }
@@ -340,8 +361,11 @@ const vmPanel = name =>
   panel(
     'Settings',
     leaveVm,
-    answer(query('vport-show', {vport: name}), vport => [
+    answer(vportOf(name), vport => [
+      vport.isAway &&
+        note('warn', `Host ${vport.host} does not answer. This is what it has last reported.`),
       facts({
+        'NIC of': vmName(vport) !== name && vmName(vport),
         State: badge(vport.state),
         Reason: vport.tags?.[QUARANTINE]?.match(/^yes: (.*)/)?.[1],
         Problem: vport.open ?? vport.held_why ?? vport.conflict_text,
@@ -356,16 +380,18 @@ const vmPanel = name =>
           vport.max_flows &&
           `${number(vport.live_flows ?? vport.flows)} (limit ${number(vport.max_flows)})`,
       }),
-      !vport.type && overrideNote(recordOf(vport).result, vport),
-      pinButton(vport),
+      !vport.isAway && [
+        !vport.type && overrideNote(recordOf(vport).result, vport),
+        pinButton(vport),
+      ],
       withNics(groupByVm([vport]), nics => vmControls(vport, nics)),
-      captureButton(vport),
+      !vport.isAway && captureButton(vport),
     ]),
   );
 
 // The audit log names the VM, whichever of its vports is shown.
 function auditLink(name) {
-  const vport = query('vport-show', {vport: name}).result;
+  const vport = vportOf(name).result;
   return to({view: 'audit', find: vport ? vmName(vport) : name}, 'Audit log');
 }
 
@@ -379,6 +405,7 @@ const vmPage = values => [
         {'': 'Rules', flows: 'Flows', drops: 'Drops', sources: 'Sources'},
         {vm: values.vm, find: values.find, host: values.host},
       ),
+      to({view: 'flows', tab: 'history', addr: values.vm}, 'Flow history'),
       auditLink(values.vm),
     ),
     vmTab(values),

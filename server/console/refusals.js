@@ -1,0 +1,30 @@
+// SPDX-License-Identifier: GPL-2.0
+// The server words its refusals for dfwctl. These functions word them for the console.
+
+/** @type {[RegExp, string][]} */
+const REWORDINGS = [
+  [/(?:try it with --confirm \w+, or )give --force=lockout/g, 'try it with a countdown'],
+  [/[;,:] (?:or |[^;,:\n]*, )?(?:give |add )?--force=[^;\n]*/g, ''],
+  [/ \(--before \S+\)| with --except| with --base \d+|, which --dry-run --force lists/g, ''],
+  [/(?:run )?`dfwctl policy confirm[^`]*`/g, 'press "Confirm"'],
+  [/(?:run )?`(?:dfwctl )?policy rollback`/g, 'press "Roll back now"'],
+  [/add --confirm/g, 'choose a countdown'],
+  [/(?:run )?`dfwctl unquarantine ([^`]+)`/g, 'press "Release" on the page of $1'],
+  [/(?:with |of )`dfwctl policy (?:diff|history)[^`]*`/g, 'under History'],
+  [/(?<=^|\s)\S*?([^\s/:]+\.dfw|(?<=\/)[^\s/:]+):(\d+)(?::\d+)?: /gm, '$1, line $2: '],
+];
+
+/**
+ * @param {string} text a sentence of the server
+ * @returns {string} the same without dfwctl's options, and without the server's paths
+ */
+export const inOwnWords = text =>
+  REWORDINGS.reduce((result, [pattern, words]) => result.replace(pattern, words), text);
+
+/**
+ * @param {{text: string, line?: number}[]} errors those of a refusal
+ * @returns {string[]} each of them once, with its line
+ */
+export const errorLines = (errors = []) => [
+  ...new Set(errors.map(({text, line}) => (line ? `Line ${line}: ` : '') + inOwnWords(text))),
+];
