@@ -234,6 +234,13 @@ static void test_analyses(void)
 		CHECK(does("policy check " POLICY_FILE));
 		CHECK(does("policy suggest") && !strstr(printed, "unsegmented"));
 	}
+	TEST("a flow to it needs no rule at its end, which has no filter")
+	{
+		CHECK(does("-j policy suggest --from vm1 --to machine/nas1 --service 90") &&
+		      !strstr(printed, "\"receiver_rule\": \""));
+		CHECK(shows("-j policy suggest --from machine/nas1 --to vm1 --service 90",
+			    "\"receiver_rule\": \""));
+	}
 	TEST("a diff shows what changes for it")
 	{
 		CHECK(writes(POLICY_FILE,

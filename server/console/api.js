@@ -24,7 +24,8 @@ export async function send(path, body, signal, accept = 'application/json') {
   }).catch(lostAnswer);
   if (answer.ok) return answer;
   const json = await answer.json().catch(() => null);
-  if (answer.status === 401 && path !== 'login') location.reload(); // the server then shows the login
+  // After a reload, the server shows the login.
+  if (answer.status === 401 && path !== 'login') location.reload();
   const detail = json?.detail ?? `HTTP ${answer.status}`;
   throw Object.assign(new Error([inOwnWords(detail), ...errorLines(json?.errors)].join('\n')), {
     check: /--force=([a-z-]+)/.exec(detail)?.[1],
