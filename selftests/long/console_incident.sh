@@ -90,12 +90,10 @@ asks_first() {
         holds "!the('.banner.draft')"
 }
 it "a typo is shown with its line, and no click discards a draft without a question" asks_first
-# Lint's remarks move the button, so they are awaited.
-reviews() { holds "the('button:enabled', 'Review the') && ready()" && press "Review the change"; }
 # The editor's cursor goes to the end of the rule ssh.
 adds_port() {
     view "policy?tab=edit" && holds "$TEXT.focus() ?? $TEXT.setCursor(7, 99) ?? 1" &&
-        browse type ", tcp $1" && reviews
+        browse type ", tcp $1" && press "Review the change"
 }
 offers_button() {
     adds_port 23 && fill comment refused && press Apply button.primary && shows assert .outcome &&
@@ -108,7 +106,7 @@ forgets_comment() {
     adds_port 24 && fill comment discarded && press "Discard the draft" &&
         holds "ready() && $TEXT.getLine(7).endsWith('22')" &&
         holds "$TEXT.focus() ?? $TEXT.setCursor(7, 99) ?? 1" && browse type ", tcp 25" &&
-        reviews && holds "the('input[name=comment]')?.value === ''"
+        press "Review the change" && holds "the('input[name=comment]')?.value === ''"
 }
 it "the comment of a discarded draft is gone" forgets_comment
 lost_answer() {

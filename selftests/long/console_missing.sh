@@ -35,7 +35,7 @@ passes() {
 applies() { press Apply button.primary && press Confirm && holds "!the('[role=timer]')"; }
 
 advises() {
-    not passes ehr1 lab1 8443 && view "drops?from=ehr1" && press 8443 "tbody tr" &&
+    not passes ehr1 lab1 8443 && view "drops?from=ehr1&reason=rule" && press 8443 "tbody tr" &&
         shows "Both ends then allow it" .remedy && press "Add it to a draft" && applies &&
         passes ehr1 lab1 8443 && not passes ehr1 lab1 8444
 }

@@ -37,7 +37,8 @@ holds() { browse until "${1//$'\n'/ }" && [[ $SAID != "not yet" ]] || not_on_pag
 # shows TEXT [SELECTOR]
 shows() { holds "!!the('${2:-body}', '$1')"; }
 click() { browse click "$1" && [[ $SAID == ok ]] || not_on_page "nothing to click: $1"; }
-press() { click "the('${2:-button}', '$1')"; }
+# press TEXT [SELECTOR]: first awaits the view's answers, which may move the element
+press() { click "!the('main[aria-busy=true]') && the('${2:-button}', '$1')"; }
 # fill NAME TEXT: types into that field, and presses Enter
 fill() { click "the('input[name=$1]')" && browse type "$2" && browse key Enter; }
 # view ADDRESS: loads the page anew
