@@ -18,10 +18,18 @@ END
     for n in 1 2 3; do
         echo "${APPS[n]}1 $(many_vports $n $n | cut -d ' ' -f 2-) --tag app=${APPS[n]}"
     done >"$TMP/vports"
+    mkfifo "$TMP/calls.in" && exec 5<>"$TMP/calls.in" &&
+        printf '%s\n' "1 2 8443" "3 1 443" "3 2 22" >&5 || return 1
     saying ctl_on a vport apply "$TMP/vports" &&
         saying ctl_on a vport set library1 --mode monitor &&
-        printf '%s\n' "1 2 8443" "3 1 443" "3 2 22" | on a python3 "$HERE/netns/many_calls.py" 3 -
+        background calls calls && until_true 60 has_last_call
 }
+# The input stays open, since a VM without a carrier loses its tags.
+calls() {
+    exec nsenter --net="/run/netns/${HOST_SPACE[a]}" python3 "$HERE/netns/many_calls.py" 3 - \
+        <>"$TMP/calls.in"
+}
+has_last_call() { ctl_on a drops --from library1 --to lab1 | grep -q 'lab/rest'; }
 must "two applications enforce, and a third is new" site_up
 must "a browser opens the console" console_up
 must "a user logs in" log_in ann --role operator
