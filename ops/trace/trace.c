@@ -415,6 +415,17 @@ static int trace_at(const struct dfw_context *context, struct arena *arena, cons
 	return 0;
 }
 
+/* Traces real frames. They go in this direction only if the end is a `sender` or a `receiver`. */
+static int trace_captured(const struct dfw_context *context, struct arena *arena, struct end *end,
+			  enum dfw_direction direction, const struct string_list *frames,
+			  struct trace_hop_list *hops)
+{
+	end->is_captured = true;
+	if (end->at)
+		return trace_at(context, arena, end, &direction, frames, hops);
+	return trace_at(context, arena, end, NULL, frames, hops);
+}
+
 /* Whether the crafted frame gets past this vport. */
 static bool lets_pass(const struct trace_hop *hop)
 {
@@ -510,8 +521,10 @@ static void explain_hops(const char *instance, struct arena *arena, struct trace
 static int trace_packet(const struct dfw_context *context, struct arena *arena,
 			const struct trace_arguments *arguments, struct trace_hop_list *hops)
 {
-	struct end from = {.given = arguments->from ?: arguments->sender, .at = arguments->sender};
-	struct end to = {.given = arguments->to ?: arguments->receiver, .at = arguments->receiver};
+	struct end from = {.given = string_or(arguments->from, arguments->sender),
+			   .at = arguments->sender};
+	struct end to = {.given = string_or(arguments->to, arguments->receiver),
+			 .at = arguments->receiver};
 	struct string_list crafted = {};
 	int r;
 
@@ -534,12 +547,10 @@ static int trace_packet(const struct dfw_context *context, struct arena *arena,
 		return r;
 
 	if (arguments->frames) {
-		struct end *end = from.given ? &from : &to;
-		enum dfw_direction direction = from.given ? DFW_OUT : DFW_IN;
-
-		end->is_captured = true;
-		r = trace_at(context, arena, end, end->at ? &direction : NULL, arguments->frames,
-			     hops);
+		if (from.given)
+			r = trace_captured(context, arena, &from, DFW_OUT, arguments->frames, hops);
+		else
+			r = trace_captured(context, arena, &to, DFW_IN, arguments->frames, hops);
 	} else {
 		r = craft_frame(context->instance, arena, arguments, &from, &to, &crafted);
 		if (r == 0)
