@@ -442,25 +442,30 @@ static void run_proofs(const struct compile_inputs *variants, const struct proof
 	}
 }
 
+static void record_cells(const struct matrix_cell_list *cells)
+{
+	list_for_each (cell, cells) {
+		CHECK_EQ(cell->state == CELL_OPEN, cell->open.nr > 0);
+		record_json("matrix", record_encode(matrix_cell, cell));
+	}
+}
+
 static void run_matrix(const struct compile_inputs *variants, const struct proof_facts *facts)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	struct matrix_question question = {.nr_zones = ZONE_FIRST_NAMED + 2};
-	struct matrix_cell_list cells = {};
+	struct matrix_result result = {};
 
 	for (uint32_t i = 0; i < nr_vports; i++)
 		*list_push(&arena, &question.zones) =
 			one_in(8) ? ZONE_OUTSIDE : ZONE_FIRST_NAMED + below(2);
 	if (one_in(10))
 		*list_push(&arena, &question.unenforced) = "vm1";
-	question.is_sparse = one_in(30);
-	if (question.is_sparse)
+	if (one_in(30))
 		question.nr_zones = 65;
-	CHECK_EQ(policy_matrix(variants, facts, &question, &arena, &cells, &errors), 0);
-	list_for_each (cell, &cells) {
-		CHECK_EQ(cell->state == CELL_OPEN, cell->open.nr > 0);
-		record_json("matrix", record_encode(matrix_cell, cell));
-	}
+	CHECK_EQ(policy_matrix(variants, facts, &question, &arena, &result, &errors), 0);
+	record_cells(&result.cells);
+	record_cells(&result.usual);
 }
 
 /* At times the last vport has another variant of the policy, or its rules are unknown. */
