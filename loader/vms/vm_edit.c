@@ -410,12 +410,23 @@ static uint32_t last_version(const struct vm_plan *plan, const struct vport_spec
 	return vm_facts_record(&arena, &found, &nic).version;
 }
 
+static bool changes_vm(const struct vm_plan *plan)
+{
+	const struct planned_nic *first = plan->nics.items;
+	struct arena *arena = plan->edit->arena;
+
+	return !streq(vm_nic_of_spec(arena, first->spec).vm_id,
+		      vm_nic_of_spec(arena, first->old).vm_id);
+}
+
 static int change_records(struct vm_plan *plan)
 {
 	struct arena *arena = plan->edit->arena;
 	struct vm_record_list records = {};
-	bool has_changed = false, leaves;
+	bool leaves;
 	const struct vm_record vm = find_vm(plan, &leaves);
+	/* What the request says may equal the old VM's record, and yet be new to the other one. */
+	bool has_changed = !leaves && changes_vm(plan) && vm_request_is_for_vm(plan->request);
 	int r;
 
 	plan->is_for_vm &= !leaves;

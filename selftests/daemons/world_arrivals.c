@@ -82,7 +82,11 @@ static void test_siblings(void)
 		CHECK(!crosses_vm2(&c, false));
 		CHECK(does("vport set vm2 --vm vm1"));
 		CHECK(crosses_vm2(&c, false));
+	}
+	TEST("a NIC that leaves its VM gets a tag of the same command, though that VM has it too")
+	{
 		CHECK(does("vport set vm2 --vm= --tag dfw-siblings=a"));
+		CHECK(shows("vport show vm2", "dfw-siblings=a") && crosses_vm2(&c, false));
 	}
 	TEST("a quarantine of either sibling stops the reply")
 	{
