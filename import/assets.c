@@ -24,6 +24,7 @@ struct asset_reader {
 	const struct table_row *row;
 	bool is_rvtools;
 	struct string_set found;	/* the wanted columns that some row has */
+	struct string_set lacking;	/* those that some row has not, not even as a null */
 	struct string_set used;		/* the rows' own members, as they spell them */
 	struct string_set used_in_part; /* those of them that are objects with further members */
 };
@@ -150,6 +151,8 @@ static int read_asset_cell(struct asset_reader *reader, const char *column, stru
 	r = follow_member(reader, reader->row->cells, column, cell);
 	if (cell->is_spelt_right)
 		string_set_add(&reader->found, column);
+	if (!cell->exists)
+		string_set_add(&reader->lacking, column);
 	return r;
 }
 
@@ -485,7 +488,7 @@ static int read_assets(struct asset_reader *reader, const struct table_rows *row
 	}
 	reader->row = rows->items;
 	list_for_each (column, &wanted)
-		if (!dict_has(&reader->found, *column))
+		if (!dict_has(&reader->found, *column) && dict_has(&reader->lacking, *column))
 			return refuse_row(reader, "no row has the column \"%.64s\"", *column);
 	if (!reader->is_rvtools)
 		assets->unused = list_unused(reader, rows);
@@ -508,6 +511,7 @@ int assets_read(struct arena *arena, const char *file, const char *text, size_t 
 	if (r == 0)
 		r = read_assets(&reader, &rows, assets);
 	dict_clear(&reader.found);
+	dict_clear(&reader.lacking);
 	dict_clear(&reader.used);
 	dict_clear(&reader.used_in_part);
 	return r;
