@@ -35,12 +35,12 @@ static const struct {
 	const char *fields;
 } cases[] = {
 	{"a member of a group", SHORT, "{\"tags\": {\"role\": \"web\"}}"},
-	{"a vport with rules that no other has", COMPILES, "{\"tags\": {\"role\": \"db\"}}"},
+	{"a vport with rules that no other has", SHORT, "{\"tags\": {\"role\": \"db\"}}"},
 	{"the second one with these rules", SHORT, "{\"tags\": {\"role\": \"db\"}}"},
 	{"a profile, VLANs, IPv6 and a share group", SHORT,
 	 "{\"profile\": \"loose\", \"vlans\": [5], \"ips\": [\"fd77::5\"], \"share\": \"s\"}"},
 	{"a prefix", SHORT, "{\"ips\": [\"10.77.0.6/31\"], \"tags\": {\"role\": \"web\"}}"},
-	{"an address in that prefix, whose vport then has none", COMPILES, "{}"},
+	{"an address in that prefix, whose vport then has none", SHORT, "{}"},
 	{"the first reserved address", COMPILES, "{\"ips\": [\"240.0.0.8\"]}"},
 	{"a vport beside a reserved address", SHORT, "{}"},
 	{"long tags", SHORT, "{\"tags\": {\"a\": \"" LONG_TEXT "\", \"b\": \"" LONG_TEXT "\"}}"},

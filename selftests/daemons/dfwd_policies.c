@@ -294,7 +294,8 @@ static void test_tenants(void)
 		CHECK(enforces(KILLING) && handshake(&busy) && handshake(&idle));
 		CHECK(enforces("tier b applied-to vport vm2 { r: drop from tag x }\n" KILLING));
 		CHECK(goes_on(&busy) && does("vport set vm2 --tag +x=y") && goes_on(&busy));
-		CHECK(dfwd_restarts() && does("vport set vm2 --tag -x") && goes_on(&busy));
+		CHECK(dfwd_restarts() && does("vport set vm2 --tag -x --force=lost-denial"));
+		CHECK(goes_on(&busy));
 		CHECK(enforces(KILLING "tier z { r: drop out service tcp 9 }\n"));
 		CHECK(!goes_on(&busy));
 		CHECK(enforces(KILLING) && dfwd_restarts() && !goes_on(&idle));

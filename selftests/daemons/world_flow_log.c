@@ -405,7 +405,9 @@ static void test_users(void)
 		CHECK(does("policy suggest --by vport --only vm2 --apply --wait 30 --enable "
 			   "vm2-to-*-bgp"));
 		CHECK(vm_calls_vm(2, 3, 179) && vm_calls_vm(3, 2, 179));
-		CHECK(enforces_everywhere(OPEN));
+		on(0);
+		CHECK(writes(POLICY_FILE, OPEN) &&
+		      does("policy apply --force=lost-denial --wait 30 " POLICY_FILE));
 	}
 }
 
@@ -480,7 +482,7 @@ static void test_harm(void)
 		CHECK(shows("policy suggest", "to host-10.77.0.80 service") &&
 		      !strstr(printed, "100.100"));
 		on(0);
-		CHECK(does("vport set vm2 --tag version=1.2.3.4"));
+		CHECK(does("vport set vm2 --tag +version=1.2.3.4"));
 		passes_seconds(2);
 		CHECK(shows("policy suggest --by tag:version", "to x-1.2.3.4 service postgres") &&
 		      !strstr(printed, "wider"));

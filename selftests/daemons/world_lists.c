@@ -310,6 +310,8 @@ static void test_list(void)
 	TEST("--replace changes the differences, and outlasts a single entry with a time")
 	{
 		CHECK(enforces("r: allow in service tcp 80\n"));
+		/* This ends the single entries of the random steps. */
+		CHECK(does("block --replace 10.77.0.20 --force=lost-denial"));
 		CHECK(blocks_ballast(1000, "10.77.0.20\n", "{'members':1001}") && dfwd_restarts());
 		CHECK(does("block 10.77.0.21 --for 2s"));
 		id = list_id();
@@ -391,7 +393,7 @@ static void test_list(void)
 		CHECK(does("block --replace 10.77.0.20/30") && list_id() && !reaches(21, 1, 80));
 		CHECK(does("unblock 10.77.0.20/30"));
 		poll(NULL, 0, 2000);
-		CHECK(!list_id() && does("block 10.77.0.20/30") && !reaches(21, 1, 80));
+		CHECK(!list_id() && does("block --replace 10.77.0.20/30") && !reaches(21, 1, 80));
 	}
 	TEST("a list of prefixes is replaced by one switch of the root")
 	{
@@ -440,7 +442,8 @@ static void test_untidy_input(void)
 		CHECK(fails("block --replace 10.77.0.1 --except 10.0.0.0/8", 2,
 			    "leaves no address"));
 		CHECK(!reaches(47, 1, 80) && reaches(48, 1, 80));
-		CHECK(does("block --replace 10.0.0.0/8 --except 10.77.0.1 --except 10.77.0.44/30"));
+		CHECK(does("block --replace 10.0.0.0/8 --except 10.77.0.1 --except 10.77.0.44/30 "
+			   "--force=lost-denial"));
 		CHECK(reaches(47, 1, 80) && !reaches(48, 1, 80));
 	}
 	TEST("a vport that comes under a block is reported, and does not stop the list's refresh")

@@ -305,7 +305,7 @@ static void test_resources(void)
 		CHECK(dfwd_start() && reaches(20, 1, 80) && !reaches(20, 1, 26) &&
 		      !reaches(62, 1, 80));
 		CHECK(does("token list") && !strstr(printed, "vera"));
-		CHECK(does("audit --match 10.77.0.62") && strstr(printed, "group-add"));
+		CHECK(fails("audit --match 10.77.0.62", 4, "has lost 1 entries*group-add"));
 		world->disk_full = false;
 		CHECK(enforces(BASE));
 	}
@@ -394,9 +394,10 @@ static void test_lost_commits(void)
 		dfwctl("cluster store local");
 		CHECK(strstr(printed, "not saved"));
 		dfwd_end(SIGKILL);
-		CHECK(does("audit") && !strstr(printed, "cluster-store"));
+		CHECK(fails("audit", 4, "is incomplete") && !strstr(printed, "cluster-store"));
 		dfwctl("cluster store local");
-		CHECK(shows("audit", "cluster-store") && dfwd_start());
+		CHECK(fails("audit", 4, "cluster-store"));
+		CHECK(dfwd_start());
 	}
 }
 
@@ -490,7 +491,8 @@ static bool outlasts_its_group(const char *rules)
 {
 	_cleanup_free_ char *text = host_text("group g { 192.0.2.1 }\n%s\n", rules);
 
-	CHECK(enforces(text) && does("group add g 10.77.0.35") && enforces(BASE) && enforces(text));
+	CHECK(enforces(text) && does("group add g 10.77.0.35 --force=lost-denial"));
+	CHECK(enforces(BASE) && enforces(text));
 	CHECK(does("group show g"));
 	return strstr(printed, "10.77.0.35");
 }

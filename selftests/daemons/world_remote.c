@@ -26,7 +26,7 @@ static bool fills_h2(int nr)
 	for (int i = 0; i < nr; i++)
 		sprintf(list + strlen(list), "off%d --mac 02:00:00:00:78:%02x\n", i, i);
 	on(2);
-	return writes("/etc/dfw/vports", list) &&
+	return writes("/etc/dfw/vports", nr ? list : "[]") &&
 	       does("vport apply --prune --force /etc/dfw/vports");
 }
 

@@ -472,7 +472,7 @@ static void change_policy(void)
 	note_step(text("policy %u", nr_policies));
 	on(0);
 	CHECK(writes(POLICY_FILE, policy_text()));
-	CHECK(does("policy apply --force " POLICY_FILE));
+	CHECK(does("policy apply --force=lockout,lost-denial " POLICY_FILE));
 }
 
 /* ---- The checks ------------------------------------------------------------------------------ */
@@ -894,7 +894,7 @@ static void test_period(void)
 		pass_seconds(2);
 		CHECK_EQ(ask_for_report(0, "--since 20s"), 0);
 		CHECK_EQ(report.changes.nr, 1);
-		CHECK(lists_change("vport-set", 1));
+		CHECK(lists_change("vport-set", 0));
 	}
 	TEST("a rule is used if either of its ends has had a hit in the period")
 	{

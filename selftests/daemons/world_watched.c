@@ -249,7 +249,9 @@ static void test_audit(void)
 		_cleanup_free_ char *first = NULL;
 
 		on(0);
-		CHECK(does("vport set vm2 --tag app=web") && does("vport set vm2 --tag app=web"));
+		/* The setting of a NIC takes the command to the vport's host. */
+		for (int i = 0; i < 2; i++)
+			CHECK(does("vport set vm2 --tag app=web --shared-ip 10.77.0.222"));
 		CHECK(does("flow kill --host h2 --port 9") && applies_everywhere(BASE "# audit\n"));
 		CHECK(shows("-j audit --operation vport-set",
 			    "[{'host':'h1','from':'h0','outcome':'done',"
