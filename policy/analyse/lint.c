@@ -338,6 +338,7 @@ int policy_lint(const struct policy *policy, const struct compiled *compiled,
 		r = arena_try(lint_policy, &linter);
 
 	boxes_free(&linter.boxes);
+	arena_free(&linter.users_arena);
 	regions_free(&linter.regions);
 	arena_free(&linter.arena);
 	if (r < 0)

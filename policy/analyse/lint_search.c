@@ -721,15 +721,16 @@ static bool concerns_foreign(const struct linter *linter, const struct compiled_
 static void lint_users(struct linter *linter, const struct compiled_ruleset *ruleset,
 		       const struct users *users, enum lint_query query)
 {
-	_cleanup_arena_ struct arena arena = {};
 	const struct class_subset *every = &linter->regions.every_address;
-	const struct class_subset own = regions_subset(&linter->regions, &arena, users->own);
+	const struct class_subset own =
+		regions_subset(&linter->regions, &linter->users_arena, users->own);
 
 	lint_ruleset(linter, ruleset, users->direction, query,
 		     &(struct box_locals){users->any_address ? every : &own, .own = true});
 	if (users->foreign && concerns_foreign(linter, ruleset, query))
 		lint_ruleset(linter, ruleset, users->direction, query,
 			     &(struct box_locals){every, .own = false});
+	arena_free(&linter->users_arena);
 }
 
 void linter_search(struct linter *linter, enum lint_query query)

@@ -45,6 +45,7 @@ struct linter {
 	const struct policy_member *members;
 	size_t nr_members;
 	struct boxes boxes; /* the rule set being checked; the search uses its arena, too */
+	struct arena users_arena; /* for the addresses of the vports that use it */
 	size_t work, dns_work;
 	bool has_names; /* a rule of the policy has host names */
 	/* for each profile: a vport whose DNS queries are all refused, or NULL */
