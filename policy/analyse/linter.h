@@ -44,7 +44,7 @@ struct linter {
 	size_t nr_vports;
 	const struct policy_member *members;
 	size_t nr_members;
-	struct boxes boxes; /* the rule set being checked; the search uses its arena, too */
+	struct boxes boxes;	  /* the rule set being checked; the search uses its arena, too */
 	struct arena users_arena; /* for the addresses of the vports that use it */
 	size_t work, dns_work;
 	bool has_names; /* a rule of the policy has host names */

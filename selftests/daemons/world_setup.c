@@ -171,7 +171,7 @@ static void test_import(void)
 		CHECK(does("import iptables --vport vm2 --add-to " IMPORTED " -o " IMPORTED
 			   " " DUMP));
 		CHECK(fails("import iptables --add-to " IMPORTED " " DUMP, 2, "give --vport"));
-		CHECK(fails("import nsx --verify " DUMP, 2, "are for the formats"));
+		CHECK(fails("import openstack --verify " DUMP, 2, "is for the formats"));
 		CHECK(fails("import openstack " DUMP, 2, "rules.v4:1:1"));
 		CHECK(fails("import pf " DUMP, 2, "is not a format"));
 	}

@@ -352,7 +352,9 @@ static void test_tombstones(void)
 		begin(WEB, 0);
 		vport_state(0)->adopts_until_ns = UINT64_MAX;
 		CHECK(goes_on() && host_sweep(0, DFW_SWEEP_KILL, &established.key) == 1);
-		CHECK(!goes_on() && vport_state(0)->adopts_until_ns == UINT64_MAX);
+		/* Adoption goes on, but no longer than the tombstone lasts. */
+		CHECK(!goes_on() && vport_state(0)->adopts_until_ns);
+		CHECK(vport_state(0)->adopts_until_ns < UINT64_MAX);
 	}
 	TEST("a vport has tombstones of its own; without one it counts the loss and adopts no more")
 	{
