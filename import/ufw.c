@@ -130,7 +130,7 @@ int read_ufw(struct firewall *firewall, const char *folder)
 			 "cannot be read: ufw's defaults are assumed, which allow all outbound "
 			 "flows");
 	path = import_text(firewall, "%s/ufw.conf", folder);
-	if (file_read(path, IMPORT_MAX_BYTES, &switches, &nr) == 0 &&
+	if (import_read(path, IMPORT_MAX_BYTES, &switches, &nr) == 0 &&
 	    strcasecmp(ufw_setting(firewall, switches, "ENABLED=", "no"), "yes") != 0)
 		diagnose(firewall, RANK_NARROWER, path,
 			 "ufw is not enabled and passes everything, but the policy has its rules");
