@@ -62,7 +62,9 @@ static int add_vport(struct compiled *compiled)
 
 	prefix.address.bytes[15] = 8;
 	r = compiled_extend(compiled, &new, 1, &vport, 1, &extension);
-	return r ?: compiled_change_vports(compiled, &change, &changes);
+	if (r != 0)
+		return r;
+	return compiled_change_vports(compiled, &change, &changes);
 }
 
 /* Returns the first error. */

@@ -62,8 +62,14 @@ char *facts_format(struct arena *arena, const struct facts *facts)
 		put_escaped(out, fact->key);
 		put_escaped(out, string_or(fact->value, ""));
 		put_escaped(out, fact->host);
-		fprintf(out, "%" PRId64 "\t%" PRId64 "\t%s%s%s\n", fact->clock, fact->replaces,
-			fact->value ? "" : "r", fact->plain ? "p" : "", fact->unlogged ? "u" : "");
+		fprintf(out, "%" PRId64 "\t%" PRId64 "\t", fact->clock, fact->replaces);
+		if (!fact->value)
+			fputc('r', out);
+		if (fact->plain)
+			fputc('p', out);
+		if (fact->unlogged)
+			fputc('u', out);
+		fputc('\n', out);
 	}
 	return memory_stream_close(&stream, arena);
 }
