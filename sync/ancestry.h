@@ -8,7 +8,7 @@
 /* What the cluster log says about the policy: who writes it, which revision is active, which ones
  * led to it, and which ones have lost after a split brain. All of it is computed from the set of
  * entries alone, so hosts with the same entries agree. See "Policy generations" in
- * docs/sync-design.md. */
+ * docs/dev/sync-design.md. */
 
 struct manifest {
 	uint32_t term;	 /* rises with each takeover; 0: no host has written yet */

@@ -252,7 +252,7 @@ void antientropy_on_compare(struct sync *sync, uint32_t from, const struct compa
 }
 
 /* Compares two membership records: the higher incarnation wins, and then the worse state (invariant
- * M1 in docs/sync-design.md). */
+ * M1 in docs/dev/sync-design.md). */
 static bool line_is_newer(const struct digest_line *a, const struct digest_line *b)
 {
 	if (a->incarnation != b->incarnation)

@@ -12,7 +12,7 @@
  * checkpoint is an entry that compacts the log: it discards the older entries, except its parents.
  * A seal is an entry whose parents stay valid although their author is revoked.
  *
- * Arguments named `now` are in seconds since 1970. See "Cluster log" in docs/sync-design.md. */
+ * Arguments named `now` are in seconds since 1970. See "Cluster log" in docs/dev/sync-design.md. */
 
 #define LOG_RECENT	2048 /* a checkpoint keeps so many of the newest entries, obsolete or not */
 #define LOG_POLICIES	256  /* it also keeps this many that activate or renumber a policy */

@@ -116,7 +116,7 @@ static bool is_competitor_entry(const struct entry *entry, const struct entry *o
 }
 
 /* Returns the entry of the host on which the VM ran first. That host keeps the vport, since any
- * member could publish a higher epoch (invariant O4 in docs/sync-design.md). */
+ * member could publish a higher epoch (invariant O4 in docs/dev/sync-design.md). */
 static const struct entry *first_running(const struct sync *sync, const struct entry *owner)
 {
 	const struct entry *first = owner;
@@ -291,7 +291,7 @@ int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *inf
 	return 0;
 }
 
-/* ---- Across restarts (invariant R9 in docs/sync-design.md)
+/* ---- Across restarts (invariant R9 in docs/dev/sync-design.md)
  * -------------------------------------------------------------------- */
 
 /* Writes the unsaved member records, and returns false if the packet is full. A host without

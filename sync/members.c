@@ -258,7 +258,7 @@ static void learn_self(struct members *members, const struct member_record *reco
 }
 
 /* A record wins with a higher incarnation, or with the same incarnation and a worse state
- * (invariant M1 in docs/sync-design.md). */
+ * (invariant M1 in docs/dev/sync-design.md). */
 static bool supersedes(const struct member_record *record, const struct member *member)
 {
 	if (record->incarnation != member->incarnation)
@@ -319,7 +319,7 @@ static int apply_member_record(struct members *members, int64_t now,
 }
 
 /* A report that a live host has died or left only makes it a suspect, until it fails to answer us
- * (invariant M7 in docs/sync-design.md). */
+ * (invariant M7 in docs/dev/sync-design.md). */
 int members_learn(struct members *members, int64_t now, const struct member_record *record)
 {
 	struct member *member = hostmap_find(&members->map, record->host);
@@ -339,7 +339,7 @@ int members_learn(struct members *members, int64_t now, const struct member_reco
 /* Applies a membership record that the host `from` has sent. A host normally refutes a false report
  * by raising its incarnation, which is impossible at LAST_INCARNATION. The state of such a host is
  * therefore decided only by its own records and by our probes (invariant M8 in
- * docs/sync-design.md). */
+ * docs/dev/sync-design.md). */
 int members_on_record(struct members *members, int64_t now, uint32_t from,
 		      const struct member_record *record)
 {

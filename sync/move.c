@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The states of a move, which hands a vport and its flows to another host, and what each event does
- * in them. "The states of a move" in docs/sync-design.md shows the same table.
+ * in them. "The states of a move" in docs/dev/sync-design.md shows the same table.
  *
  * Silence decides nothing: only the platform, an operator or the VM's own frames end a move that
  * has begun. */

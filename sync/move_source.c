@@ -99,7 +99,7 @@ static bool is_removed(const struct sync *sync, uint32_t host)
 }
 
 /* Delays the migration until the destination has the current policy (invariant V12 in
- * docs/sync-design.md). A VM that has left cannot wait for that. */
+ * docs/dev/sync-design.md). A VM that has left cannot wait for that. */
 static void await_policy(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;
@@ -114,8 +114,8 @@ static void await_policy(struct sync *sync, struct core_vport *vport)
 	move->deadline_ms = sync->now + PREPARE_TIMEOUT_MS;
 }
 
-/* Records that this host may hand the vport over (invariant V1 in docs/sync-design.md), and then
- * asks the destination. Returns 0 or the ledger's error. */
+/* Records that this host may hand the vport over (invariant V1 in docs/dev/sync-design.md), and
+ * then asks the destination. Returns 0 or the ledger's error. */
 static int ask_to_prepare(struct sync *sync, struct core_vport *vport)
 {
 	struct move *move = &vport->move;

@@ -339,7 +339,7 @@ void target_on_pull_answer(struct sync *sync, struct core_vport *vport, enum mov
 	}
 }
 
-/* Invariant V11 in docs/sync-design.md. The owner has not agreed to an unannounced move, so that
+/* See V11 in docs/dev/sync-design.md. The owner has not agreed to an unannounced move, so that
  * needs the platform's word. */
 bool target_is_copied(const struct core_vport *vport)
 {
@@ -380,7 +380,7 @@ static bool has_current_copy(const struct sync *sync, const struct core_vport *v
 	       sync->env->flows_held(sync->env->data, vport->id) == 0;
 }
 
-/* Claims the vport of a VM that has waited too long (invariant V14 in docs/sync-design.md). */
+/* Claims the vport of a VM that has waited too long (invariant V14 in docs/dev/sync-design.md). */
 static void limit_vm_wait(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *owner = registry_owner(&sync->registry, vport->id);
@@ -656,8 +656,8 @@ static void answer_final(struct sync *sync, struct core_vport *vport)
 }
 
 /* Applies the vport's configuration as of the handover, so that no change is lost (invariant O5 in
- * docs/sync-design.md). In a planned move, this host also stores it, to publish it when it claims
- * the vport. In a pull, the vport was added locally, and keeps publishing that description. */
+ * docs/dev/sync-design.md). In a planned move, this host also stores it, to publish it when it
+ * claims the vport. In a pull, it was added locally, and keeps publishing that description. */
 static void take_description(struct sync *sync, struct core_vport *vport, struct slice description)
 {
 	if (vport->role != VPORT_PULLING && description.nr)
@@ -716,7 +716,7 @@ void move_progress(struct sync *sync, struct core_vport *vport)
 	if (!move_is_arriving(move) || !move->peer)
 		return;
 	/* All flows have come from the owner while a replica host is being asked. Its older set
-	 * must not replace them (invariant V6 in docs/sync-design.md), so ask the owner again. */
+	 * must not replace them (V6 in docs/dev/sync-design.md), so ask the owner again. */
 	if (move->candidate > 0 && reading->complete &&
 	    reading->source == epoch_host(vport->epoch)) {
 		ask_owner(sync, vport);

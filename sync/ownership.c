@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes and releases the ownership of a vport, and records it in the ledger. See "Ownership" in
- * docs/sync-design.md. */
+ * docs/dev/sync-design.md. */
 #include <errno.h>
 
 #include "sync/move.h"

@@ -311,7 +311,7 @@ void registry_outdate(struct origin *origin)
 }
 
 /* After the origin has republished its entries, drops the older ones up to `floor` (invariant R3 in
- * docs/sync-design.md). */
+ * docs/dev/sync-design.md). */
 static void drop_below(struct registry *registry, struct origin *origin, uint64_t floor)
 {
 	size_t nr = upper(origin, floor);

@@ -9,7 +9,7 @@
  * The entries that all hosts share. Only its origin writes an entry, and the origin's versions
  * order the entries. This follows Scuttlebutt (van Renesse, Dumitriu, Gough, Thomas, "Efficient
  * Reconciliation and Flow Control for Anti-Entropy Protocols", 2008). In addition each delta names
- * its range of versions, so deltas may arrive in any order. See docs/sync-design.md R1-R5.
+ * its range of versions, so deltas may arrive in any order. See docs/dev/sync-design.md R1-R5.
  *
  * An entry describes a host, its certificate or one of its vports. Its origin is the host that
  * published it.

@@ -5,7 +5,7 @@
  * A new stream resends the whole log. The peers are the replica hosts, the destination of a move (a
  * migration), and the hosts of the vport's share group, whose members share their flows. A host on
  * which a VM arrives unannounced pulls the flows from the owner or a replica host. See
- * docs/sync-design.md.
+ * docs/dev/sync-design.md.
  *
  * A tombstone is the log's record of a deleted flow. */
 #include <errno.h>
@@ -200,7 +200,7 @@ static bool send_flow_frame(struct sync *sync, struct core_vport *vport, struct 
 }
 
 /* The replica host of a vport without flows needs no heartbeats (invariant F9 in
- * docs/sync-design.md). */
+ * docs/dev/sync-design.md). */
 static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
 {
 	return !vport->flows.count && peer->acked == vport->flows.head && peer->answered &&
@@ -209,7 +209,7 @@ static bool peer_rests(const struct core_vport *vport, const struct peer *peer)
 }
 
 /* Whether tombstones that the peer needs are gone, so that it must get the whole set again
- * (invariant F4 in docs/sync-design.md). It needs none from before its stream began: the stream
+ * (invariant F4 in docs/dev/sync-design.md). It needs none from before its stream began: the stream
  * does not name those flows, so the peer removes them when it has caught up. */
 static bool peer_misses_tombstones(const struct core_vport *vport, const struct peer *peer)
 {
@@ -518,7 +518,7 @@ static void supersede(struct sync *sync, const struct core_vport *vport,
 }
 
 /* The stream has caught up, so the flows that it did not name were deleted (invariant F2 in
- * docs/sync-design.md). A pulling host keeps its tombstones, since it may yet ask a replica host
+ * docs/dev/sync-design.md). A pulling host keeps its tombstones, since it may yet ask a replica host
  * that has missed them. */
 static void sweep_flows(struct sync *sync, struct core_vport *vport)
 {

@@ -3,7 +3,7 @@
  *
  * Each member's datapath reports its flows to the core, dfwsyncd's state machine, which logs them
  * for replication and merges in those of the other members. A flow that a command kills leaves a
- * tombstone, so that no member revives it. See docs/sync-design.md. */
+ * tombstone, so that no member revives it. See docs/dev/sync-design.md. */
 #include <errno.h>
 #include <stdlib.h>
 

@@ -304,7 +304,7 @@ static int tombstone_unseen(struct sync *sync, struct core_vport *vport, uint64_
 		if (entry->sequence > head || r < 0)
 			break;
 		/* A scan skips half-open flows. Only a share group keeps them in the log (invariant
-		 * F8 in docs/sync-design.md). */
+		 * F8 in docs/dev/sync-design.md). */
 		if (vport->share[0] && is_half_open_flow(&entry->record))
 			continue;
 		if (!entry->marked && !(entry->record.flags & FLOW_GONE))

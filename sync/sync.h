@@ -6,7 +6,7 @@
 #include "sync/env.h"
 
 /*
- * One host of the distributed firewall as a state machine. docs/sync-design.md lists the
+ * One host of the distributed firewall as a state machine. docs/dev/sync-design.md lists the
  * invariants. The order of calls is:
  *
  *	sync_new; sync_restore for each record on disk; sync_vport_add for each local vport;

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
 """Checks the order of the layers: which folder may use which, by the calls that the linker sees, by
-includes, and by the structs that a file names. The table of folders in docs/ARCHITECTURE.md gives
-the order. Also checks that no files call each other in a circle, and that no two export the same
-name.
+includes, and by the structs that a file names. The table of folders in docs/dev/ARCHITECTURE.md
+gives the order. Also checks that no files call each other in a circle, and that no two export the
+same name.
 
 Needs the objects of `make all`. Prints a line for each use that breaks a rule, and exits with 1 if
 there is any.
@@ -14,7 +14,7 @@ import subprocess
 import sys
 
 OBJECTS = "build/obj"
-TABLE = "docs/ARCHITECTURE.md"
+TABLE = "docs/dev/ARCHITECTURE.md"
 PROGRAMS = ["common", "ctl", "export", "follow", "import", "libdfw", "loader", "ops", "policy",
             "server", "sync"]
 PRODUCT = PROGRAMS + ["bpf", "include"]

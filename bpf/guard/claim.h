@@ -6,8 +6,8 @@
 #include "bpf/verdict.h"
 
 /*
- * A vport can gain an address that the operator has not configured. docs/design.md, "Whose address
- * is it?", has the states and the evidence.
+ * A vport can gain an address that the operator has not configured. docs/dev/design.md, "Whose
+ * address is it?", has the states and the evidence.
  *
  *	probe_ask	the VM asks whether an address is free: an ARP probe (RFC 5227 2.1.1), or
  *			duplicate address detection (RFC 4862 5.4.2)

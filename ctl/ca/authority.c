@@ -4,7 +4,7 @@
  * The CA may be an old copy, so it first learns what this host knows: no host id is issued twice
  * (I1), and no revocation is undone (I2).
  *
- * Labels such as I1 and L8 name invariants in docs/sync-design.md. */
+ * Labels such as I1 and L8 name invariants in docs/dev/sync-design.md. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>

@@ -2,7 +2,7 @@
 #ifndef DFWCTL_AUTHORITY_RECORDS_H
 #define DFWCTL_AUTHORITY_RECORDS_H
 
-/* What the cluster's CA records about hosts. See "Identity" in docs/sync-design.md. */
+/* What the cluster's CA records about hosts. See "Identity" in docs/dev/sync-design.md. */
 
 #include "common/encoding/record.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The command `cluster renew`: renews the certificates of live hosts, and expires old certificates
- * and unused invitations. See "Identity" in docs/sync-design.md. */
+ * and unused invitations. See "Identity" in docs/dev/sync-design.md. */
 #include <stdio.h>
 #include <time.h>
 

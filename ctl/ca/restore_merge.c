@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * Merges a backup with the state that is still on the host, so that a restore does not undo a later
- * quarantine, block or revocation. See "Recovery" in docs/sync-design.md.
+ * quarantine, block or revocation. See "Recovery" in docs/dev/sync-design.md.
  *
  * The "present" state is the one on the host. The "restored" state is the unpacked backup, into
  * which the parts worth keeping are copied.
@@ -474,8 +474,8 @@ static int merge_sync_db(struct merge *merge)
 }
 
 /* Advances the counter of dfwsyncd's starts, since other hosts could miss a restart that reuses a
- * number (I4 in docs/sync-design.md). A random amount is added, so that two restores of one backup
- * get different numbers. */
+ * number (I4 in docs/dev/sync-design.md). A random amount is added, so that two restores of one
+ * backup get different numbers. */
 static int skip_starts(struct db *sync)
 {
 	const uint64_t starts = sync_db_number(sync, SYNC_INCARNATION) + STARTS_AHEAD +

@@ -13,7 +13,7 @@
  *
  * The ConfigMap dfw-policy has the chart's value `policy`, which the active pod applies.
  *
- * See "Kubernetes" in docs/sync-design.md. Functions that return an int return 0 or fail().
+ * See "Kubernetes" in docs/dev/sync-design.md. Functions that return an int return 0 or fail().
  */
 
 #include "follow/core/loop.h"

@@ -6,7 +6,7 @@
 #include <dfw/vport.h>
 
 /* Address spaces let tenant networks use overlapping IP addresses, like VRFs; see "Networks" in
- * docs/design.md. A space is identified by a hash of its name.
+ * docs/dev/design.md. A space is identified by a hash of its name.
  *
  * The classifier maps each address to a class, which stands for the groups that contain it. If a
  * host's vports (the firewall's ports of its VMs) are in several spaces, their addresses are looked

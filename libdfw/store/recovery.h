@@ -3,7 +3,7 @@
 #define DFW_STORE_RECOVERY_H
 
 /* The settings of state.db that `dfwctl restore` and dfwd share. See "Recovery" in
- * docs/sync-design.md. */
+ * docs/dev/sync-design.md. */
 
 #include "libdfw/store/state_db.h"
 

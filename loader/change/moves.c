@@ -4,7 +4,7 @@
  *
  * The policy can reserve names, tags and addresses. A host without the operator role may give them
  * to a vport only with a grant, which is an operator's permission. O1, O5 and O6 refer to the
- * invariants in docs/sync-design.md.
+ * invariants in docs/dev/sync-design.md.
  *
  * A description is a spec in JSON, as another host has sent it. A [vports] pattern in the
  * configuration gives each device with a matching name a vport automatically. */

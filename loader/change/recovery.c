@@ -2,7 +2,7 @@
 /*
  * dfwd's part of the recovery after a restore. It holds the vports of the backup, so that they deny
  * everything, and applies the later changes that dfwsyncd gets from the other hosts. See "Recovery"
- * in docs/sync-design.md.
+ * in docs/dev/sync-design.md.
  */
 #include <errno.h>
 #include <string.h>

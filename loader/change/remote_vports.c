@@ -20,7 +20,7 @@
 #include "loader/change/vport_editor.h"
 
 /* The waiting period of a new remote vport. It gives a host with the operator role time to record
- * that the vport duplicates an older one's name or address (A7 in docs/sync-design.md). */
+ * that the vport duplicates an older one's name or address (A7 in docs/dev/sync-design.md). */
 #define FRESH_NS     3000000000ULL
 #define UNCLAIMED_NS (30 * SECOND_NS) /* a VM that is nowhere for so long is a problem */
 
@@ -70,7 +70,7 @@ static void take_remote_changes(struct remote_vports *remote, const struct vport
 }
 
 /* A hypervisor may have moved the VM before dfw has heard of that. So in a cluster, the VM of a
- * follower has stopped only once the follower says so (invariant V16 in docs/sync-design.md). */
+ * follower has stopped only once the follower says so (V16 in docs/dev/sync-design.md). */
 static bool awaits_follower(const struct vports *vports, const struct vport *vport)
 {
 	const char *follower = spec_follower(vport->spec);

@@ -12,7 +12,7 @@
 #include "loader/learn/privileges.h"
 #include "loader/realise/realised.h"
 
-/* Learns a vport's addresses from its traffic. docs/design.md, "Whose address is it?", has the
+/* Learns a vport's addresses from its traffic. docs/dev/design.md, "Whose address is it?", has the
  * table of states and evidence; bpf/guard/claim.h is the datapath's part.
  *
  *	learn.c		takes the evidence, and changes the vports

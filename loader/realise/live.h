@@ -7,7 +7,7 @@
 
 /*
  * The active tables, and their changes in place: an address joins or leaves groups, or a vport's
- * addresses and tags change. docs/design.md, Rules, explains why no packet sees half a change.
+ * addresses and tags change. docs/dev/design.md, Rules, explains why no packet sees half a change.
  *
  * After an error the kernel's tables are unchanged, but dfwd forgets its copy. The next change is
  * then compiled and installed.

@@ -26,7 +26,7 @@
 
 /* All of dfwd's components, lowest layer first, and its event loop. One thread runs everything but
  * the blocking of new devices (early_block) and the flow log's disk I/O. Lower layers get only the
- * components that they need; see docs/ARCHITECTURE.md. */
+ * components that they need; see docs/dev/ARCHITECTURE.md. */
 struct dfwd {
 	struct object object;
 	struct hooks hooks;

@@ -7,8 +7,8 @@
 #include "common/system/db.h"
 
 /* The vports that have migrated from this host to another one. Their VMs may start here again, so
- * their devices must not pass traffic unfiltered (O6 in docs/sync-design.md). The list is kept in
- * state.db. */
+ * their devices must not pass traffic unfiltered (O6 in docs/dev/sync-design.md). The list is kept
+ * in state.db. */
 
 struct migrated_vport;
 struct device_key;

@@ -2,7 +2,7 @@
 #ifndef DFW_LOADER_PRIVILEGES_H
 #define DFW_LOADER_PRIVILEGES_H
 
-/* What a host without the operator role must not give a vport (O6 in docs/sync-design.md). */
+/* What a host without the operator role must not give a vport (O6 in docs/dev/sync-design.md). */
 
 #include "libdfw/model/vports/vport.h"
 

@@ -131,7 +131,7 @@ static bool gains_privilege(const struct deriving *one, const struct vport_spec 
 }
 
 /* A host without the operator role must neither put a VM into monitor mode, nor give it anything
- * that the policy reserves (invariant O6 in docs/sync-design.md). `status` names what is withheld.
+ * that the policy reserves (O6 in docs/dev/sync-design.md). `status` names what is withheld.
  */
 static int derive_vetted(struct deriving *one, struct vport_spec **spec)
 {

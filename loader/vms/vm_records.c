@@ -291,7 +291,7 @@ static void inherit_nics_settings(const struct heir *heir, const struct relative
 }
 
 /* A host without the operator role must neither put a VM into monitor mode, nor give it anything
- * that the policy reserves (invariant O6 in docs/sync-design.md). `status` names the rest. */
+ * that the policy reserves (invariant O6 in docs/dev/sync-design.md). `status` names the rest. */
 static void vet_heritage(const struct vport_editor *editor, const struct heir *heir,
 			 struct vm_heritage *heritage)
 {

@@ -3,7 +3,7 @@
  *
  * A set is a collection of addresses that rules refer to, and addresses in the same sets form a
  * class. So an address that joins or leaves sets gets another class. If that class is new, each
- * rule set gets a bitmap of the rules that match it. docs/design.md explains why no packet sees
+ * rule set gets a bitmap of the rules that match it. docs/dev/design.md explains why no packet sees
  * half of a change.
  *
  * The result -ENOTSUP tells the caller that a full compile is needed. */

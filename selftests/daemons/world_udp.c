@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Which UDP flows are replicated, and what a failover, a migration and a share group get of them:
- * invariants F11 and F12 in docs/sync-design.md. Only a flow lets a datagram reach the VM. */
+ * invariants F11 and F12 in docs/dev/sync-design.md. Only a flow lets a datagram reach the VM. */
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests the set of entries against a twin that never forgets one. See L3 and L6 in
- * docs/sync-design.md. */
+ * docs/dev/sync-design.md. */
 #include <errno.h>
 #include <time.h>
 

@@ -27,7 +27,7 @@
  *
  * The daemon faces the network, so it drops root before it opens its database or hears a peer.
  * Peers are authenticated by their certificates. Only an operator host may decide for the cluster;
- * any other speaks for itself alone. docs/sync-design.md lists the invariants.
+ * any other speaks for itself alone. docs/dev/sync-design.md lists the invariants.
  */
 #include <errno.h>
 #include <signal.h>

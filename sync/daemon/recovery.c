@@ -2,7 +2,7 @@
 /*
  * Lets a host that was restored from a backup catch up with its cluster. The other hosts still have
  * the signed registry entries that it published after the backup. It takes them back before it
- * publishes anything. See "Recovery" in docs/sync-design.md.
+ * publishes anything. See "Recovery" in docs/dev/sync-design.md.
  */
 #include <errno.h>
 #include <string.h>

@@ -10,7 +10,7 @@
 struct syncd;
 
 /* The steps by which a host that was restored from a backup catches up with its cluster. See
- * "Recovery" in docs/sync-design.md. */
+ * "Recovery" in docs/dev/sync-design.md. */
 enum recovery_step {
 	RECOVERY_NONE,
 	RECOVERY_FETCH,	  /* it publishes nothing, and fetches its own registry entries */

@@ -979,7 +979,7 @@ static void offer_renewal(struct channels *channels, const struct channel *chann
 		gate_seal(&channels->gate, SECURE_CERTIFICATE, channels->packet, newest->nr));
 }
 
-/* ---- Contenders: a second address for one id (invariant I3 in docs/sync-design.md)
+/* ---- Contenders: a second address for one id (invariant I3 in docs/dev/sync-design.md)
  * -------------------------------------------- */
 
 static bool is_elsewhere(const struct channel *channel, const char *address)
@@ -1153,7 +1153,7 @@ void channels_leave(struct channels *channels)
 }
 
 /* Whether to believe a peer that calls this host a clone. An ordinary member is believed only while
- * no third host is talking to us (invariant I3 in docs/sync-design.md). */
+ * no third host is talking to us (invariant I3 in docs/dev/sync-design.md). */
 static bool is_credible(const struct channels *channels, const struct channel *teller)
 {
 	if (teller->certificate && teller->certificate->roles & ROLE_OPERATOR)

@@ -71,7 +71,7 @@ static bool is_overlapped(const struct listing *listing, const struct candidate 
 
 /* Returns whether the vport's prefix k counts for it. An address that several VMs may share counts
  * unless it was lost in a conflict, and a prefix counts unless another vport overlaps it. A trunk
- * that loses a prefix in one address space loses it in all (N4 in docs/design.md). In its other
+ * that loses a prefix in one address space loses it in all (N4 in docs/dev/design.md). In its other
  * spaces, a placeholder vport then makes the prefix ambiguous. */
 static bool resolve_prefix(struct listing *listing, const struct candidate *owner, size_t k)
 {

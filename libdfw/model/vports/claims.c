@@ -84,8 +84,8 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 }
 
 /* Notes which of two conflicting vports the cluster log should record as the duplicate, so that the
- * VM that ran first keeps its address (invariant A7 in docs/sync-design.md). The record lasts while
- * the winner's host is alive. */
+ * VM that ran first keeps its address (invariant A7 in docs/dev/sync-design.md). The record lasts
+ * while the winner's host is alive. */
 static void note_conflicts(const struct candidate *winner, enum rank won,
 			   const struct candidate *loser, enum rank lost)
 {

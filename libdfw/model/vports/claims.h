@@ -11,7 +11,7 @@
  * may use them only with a grant, which is an operator's recorded approval.
  *
  * The result depends on the vports alone, so all hosts reach the same one, once a new claim is a
- * few seconds old. docs/sync-design.md has the invariants. */
+ * few seconds old. docs/dev/sync-design.md has the invariants. */
 
 #include "common/base/arena.h"
 #include "libdfw/model/vports/remote_list.h"

@@ -6,7 +6,7 @@
  * the addresses that it has not lost to another vport. That depends only on the vport and on those
  * with the same uuid, name or addresses. So after a change, conflicts are resolved only among the
  * changed vports, those that conflict with them, and those that conflict with these in turn.
- * docs/design.md, "A change of a vport", has the invariants. */
+ * docs/dev/design.md, "A change of a vport", has the invariants. */
 
 #include "common/base/arena.h"
 #include "libdfw/model/policy/inventory.h"

@@ -5,7 +5,7 @@
 /*
  * The inventory has a record for each VM or machine of which an operator has said something. A
  * record is a set of facts, each with a key, a value and a logical clock. Two copies of a record
- * merge key by key, in any order, with the same result. See "The inventory" in docs/design.md.
+ * merge key by key, in any order, with the same result. See "The inventory" in docs/dev/design.md.
  *
  * In state.db, in the cluster log and between the daemons, facts are text, one to a line.
  */

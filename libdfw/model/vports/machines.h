@@ -7,7 +7,7 @@
  *
  * The compiler gets each as a vport that is on no host, under the name "machine/NAME", which no
  * real vport can have. So its addresses join groups, and lose conflicts, by the same code as those
- * of other hosts' vports. See "Machines outside" in docs/design.md.
+ * of other hosts' vports. See "Machines outside" in docs/dev/design.md.
  */
 
 #include "libdfw/model/vports/remote_list.h"

@@ -5,7 +5,7 @@
 /* A network is named NAME or SPACE/NAME. The part before the slash, or else the whole name, is its
  * address space ("space"): as in a VRF, IP addresses need to be unique only within it. Vports
  * without a network are in the space "default". Each network of the space "local" is a space of its
- * own on each host. See "Networks" in docs/design.md. */
+ * own on each host. See "Networks" in docs/dev/design.md. */
 
 #include <jansson.h>
 

@@ -3,7 +3,7 @@
 #define DFW_MODEL_QUARANTINE_H
 
 /* The quarantine of a VM, as dfwd and the cluster log keep it. See "Quarantines" in
- * docs/sync-design.md. */
+ * docs/dev/sync-design.md. */
 
 #include "common/encoding/record.h"
 #include "libdfw/model/vports/vm.h"

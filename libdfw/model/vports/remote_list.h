@@ -51,7 +51,7 @@ struct remote_vport {
 	bool plain;	    /* its host lacks the operator role */
 
 	/* Of two VMs with one address, the one that ran first keeps it (A7 in
-	 * docs/sync-design.md). */
+	 * docs/dev/sync-design.md). */
 	bool ran;	      /* its VM has run since it was last stopped */
 	bool duplicate_claim; /* the cluster log says that another VM came first */
 	bool revoked;	      /* its host is, so it counts only for denials */

@@ -4,7 +4,7 @@
 
 /*
  * The record of a VM: what its two owners have said, from which the vports of its NICs are derived.
- * See "The record of a VM" in docs/design.md.
+ * See "The record of a VM" in docs/dev/design.md.
  *
  * A NIC's settings come in three layers, each of which overrides the one before it:
  *

@@ -15,7 +15,7 @@ static void usage(FILE *out)
 	      "[--scenario X]\n"
 	      "\n"
 	      "Runs clusters of the distribution core in simulated time and checks the\n"
-	      "invariants of docs/sync-design.md.\n"
+	      "invariants of docs/dev/sync-design.md.\n"
 	      "P is a percentage. Scenarios: all (default: each in turn)",
 	      out);
 	for (size_t i = 0; i < SCENARIOS; i++)

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Simulates what the cluster log and the policy's rollout need from a host, and checks the
- * invariants of "Policy generations" in docs/sync-design.md from outside.
+ * invariants of "Policy generations" in docs/dev/sync-design.md from outside.
  *
  * Policies are counted in the order in which they are applied, on whichever host. That serial
  * number stands for the policy's hash. Its generation number may repeat after a split brain. */

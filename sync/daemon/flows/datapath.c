@@ -1310,7 +1310,7 @@ static void follow_return(struct syncd *d, struct datapath_vport *vport)
 }
 
 /* A VM that is back on this host takes its vport even if the owner refuses to return it. So no
- * member can keep a VM blocked (invariant O6 in docs/sync-design.md). */
+ * member can keep a VM blocked (invariant O6 in docs/dev/sync-design.md). */
 static void follow_refusal(struct syncd *d, const struct datapath_vport *vport)
 {
 	if (vport->returned && vport->seen && vport->attached &&

@@ -11,7 +11,7 @@ struct syncd;
 /*
  * dfwsyncd's side of the cluster log, the signed log of operators' changes. Any operator's host
  * appends to it. Every host keeps the entries in sync.db, and pulls those that it lacks from any
- * other host. See "Cluster log" in docs/sync-design.md.
+ * other host. See "Cluster log" in docs/dev/sync-design.md.
  */
 
 struct cluster_log {

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Elects the policy's writer through etcd. The winner makes the same signed takeover as `dfwctl
- * cluster takeover`, and the other hosts follow only that. See "etcd" in docs/sync-design.md.
+ * cluster takeover`, and the other hosts follow only that. See "etcd" in docs/dev/sync-design.md.
  *
  * The leader key in etcd names the elected host and its term. */
 #include <errno.h>

@@ -191,7 +191,7 @@ static bool may_remove_groups(struct syncd *d)
 
 /* Handles dfwd's answer about one group. If the group has appeared in dfwd's policy, or has lost
  * its members there, they are sent again. If the cluster's policy no longer has the group, the
- * writer removes its members from the log (invariant G3 in docs/sync-design.md). */
+ * writer removes its members from the log (invariant G3 in docs/dev/sync-design.md). */
 static void follow_group(struct syncd *d, const struct group_outcome *outcome)
 {
 	struct group_changes *changes = &d->group_changes;

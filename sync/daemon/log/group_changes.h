@@ -3,7 +3,7 @@
 #define SYNC_DAEMON_GROUP_CHANGES_H
 
 /* Records blocked addresses and the run-time members of address groups in the cluster log, and
- * passes them on to dfwd. See "Blocks and members of groups" in docs/sync-design.md. */
+ * passes them on to dfwd. See "Blocks and members of groups" in docs/dev/sync-design.md. */
 
 #include "ops/groups/changes.h"
 #include "sync/entries.h"

@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_INVENTORY_H
 #define SYNC_DAEMON_INVENTORY_H
 
-/* The inventory in the cluster log. See "The inventory" in docs/sync-design.md. */
+/* The inventory in the cluster log. See "The inventory" in docs/dev/sync-design.md. */
 
 #include "sync/daemon/log/fact_index.h"
 

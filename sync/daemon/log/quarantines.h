@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_QUARANTINES_H
 #define SYNC_DAEMON_QUARANTINES_H
 
-/* The quarantines in the cluster log. See "Quarantines" in docs/sync-design.md. */
+/* The quarantines in the cluster log. See "Quarantines" in docs/dev/sync-design.md. */
 
 #include "common/base/dict.h"
 #include "ops/vports/quarantine.h"

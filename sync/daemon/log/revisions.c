@@ -328,7 +328,7 @@ static bool is_rank_of_new_fork(const struct ancestry *ancestry, uint64_t rank)
 }
 
 /* Takes each part of a lost policy that outranks the merged one (invariant P8 in
- * docs/sync-design.md). */
+ * docs/dev/sync-design.md). */
 static void take_lost_parts(struct syncd *d, struct arena *arena,
 			    const struct policy_content *entry, struct fork_merge *merge)
 {

@@ -13,7 +13,7 @@ struct syncd;
 
 /* Keeps dfwd's history of policies complete: a host that was away gets the revisions that it has
  * missed, and each host gets those that have lost after a split brain. See "Policy generations" in
- * docs/sync-design.md. */
+ * docs/dev/sync-design.md. */
 
 struct decoded_object {
 	struct digest name; /* zero: the entry is empty */

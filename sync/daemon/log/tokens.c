@@ -11,7 +11,7 @@
 #include "sync/daemon/log/tokens.h"
 
 /* After its start, a host may not know of revoked tokens. So it accepts no login until it has
- * caught up with another host's log, or this time has passed (invariant T2 in docs/sync-design.md).
+ * caught up with another host's log, or this time has passed (T2 in docs/dev/sync-design.md).
  * The time is longer than other hosts take to rediscover a host that they considered dead. */
 #define INFORMED_MS 20000
 #define RETRY_MS    5000

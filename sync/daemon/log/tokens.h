@@ -2,7 +2,7 @@
 #ifndef SYNC_DAEMON_TOKENS_H
 #define SYNC_DAEMON_TOKENS_H
 
-/* The API's tokens in the cluster log. See "Tokens" in docs/sync-design.md. */
+/* The API's tokens in the cluster log. See "Tokens" in docs/dev/sync-design.md. */
 
 #include "libdfw/model/tokens.h"
 

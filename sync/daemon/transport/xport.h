@@ -7,7 +7,7 @@
 
 /*
  * The cluster's network as dfwsyncd sees it: bytes to and from hosts, by host id. A certificate
- * proves each sender, and nothing crosses in plain text. See "Transport" in docs/sync-design.md.
+ * proves each sender, and nothing is sent in clear. See "Transport" in docs/dev/sync-design.md.
  *
  * Use it from one thread. Call xport_serve when xport_fd is readable or xport_next has come; only
  * xport_serve runs callbacks. Open it after the last fork, since nanomsg has its own thread. Times

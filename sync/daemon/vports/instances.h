@@ -5,7 +5,7 @@
 /* Some VMs, such as KubeVirt's, become a new instance with new vports at each start. If the host of
  * one instance is lost and the next runs elsewhere, the old vports would go on claiming the VM's
  * addresses. An operator host therefore removes them, as `vport del` does (invariant R15 in
- * docs/sync-design.md). */
+ * docs/dev/sync-design.md). */
 
 #include "common/base/arena.h"
 #include "sync/sync.h"

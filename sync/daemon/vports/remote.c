@@ -240,8 +240,8 @@ static bool is_silent(const struct found_vport *found)
 
 /* Sets "learned_stale" if the vport has addresses that were learned from its traffic. It is true if
  * the vport's host or its dfwd is silent, so that these addresses lose to a live claim (A10
- * in docs/sync-design.md). It is null just after this daemon or that host's has restarted, and dfwd
- * then keeps its previous value. */
+ * in docs/dev/sync-design.md). It is null just after this daemon or that host's has restarted, and
+ * dfwd then keeps its previous value. */
 static void mark_stale_addresses(json_t *vport, const struct found_vport *found)
 {
 	if (!json_array_size(json_object_get(vport, "learned")))

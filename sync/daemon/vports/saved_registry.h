@@ -9,8 +9,8 @@ struct syncd;
 
 /*
  * Keeps the other hosts and their registry entries in sync.db, so that they outlive all daemons (R9
- * in docs/sync-design.md). A change appends a frame. The table is compacted at each start, and when
- * it has doubled.
+ * in docs/dev/sync-design.md). A change appends a frame. The table is compacted at each start, and
+ * when it has doubled.
  *
  * A frame is a batch of encoded entries.
  */

@@ -124,7 +124,7 @@ static int grant_named_vport(struct syncd *d, struct control_call *call, struct 
 }
 SYNCD_SERVES(vport_grant, grant_named_vport);
 
-/* ---- Stopped VMs (invariant A9 in docs/sync-design.md)
+/* ---- Stopped VMs (invariant A9 in docs/dev/sync-design.md)
  * ------------------------------------------------------------------------ */
 
 /* Whether this host records that a granted VM has stopped. The host that issued the grant does so;
