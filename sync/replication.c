@@ -518,8 +518,8 @@ static void supersede(struct sync *sync, const struct core_vport *vport,
 }
 
 /* The stream has caught up, so the flows that it did not name were deleted (invariant F2 in
- * docs/dev/sync-design.md). A pulling host keeps its tombstones, since it may yet ask a replica host
- * that has missed them. */
+ * docs/dev/sync-design.md). A pulling host keeps its tombstones, since it may yet ask a replica
+ * host that has missed them. */
 static void sweep_flows(struct sync *sync, struct core_vport *vport)
 {
 	flows_for_each (entry, &vport->flows) {
