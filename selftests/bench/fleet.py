@@ -45,7 +45,7 @@ def policy_text():
     lines += [f"r{i}: allow in from g{i % GROUPS} to g{(7 * i + i // GROUPS) % GROUPS} "
               f"service tcp {1000 + i}" for i in range(RULES - 4)]
     lines += [f"{role}: allow in from {role} service udp {PORTS[role]}" for role in ("red", "blue")]
-    lines += [f"known: drop in from red, blue service udp {PORTS[None]}",
+    lines += [f"known: drop in from any-vport service udp {PORTS[None]}",
               f"unknown: allow in service udp {PORTS[None]}", "}", ""]
     return "\n".join(lines)
 
