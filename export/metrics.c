@@ -80,7 +80,7 @@ static const struct {
 	[PACKETS] = {"dfw_vport_passed_packets_total", "counter", "Packets that passed."},
 	[BYTES] = {"dfw_vport_passed_bytes_total", "counter", "Bytes of IP packets that passed."},
 	[DROPS] = {"dfw_vport_dropped_packets_total", "counter",
-		   "Dropped packets by reason; dfwctl(8) explains the reasons."},
+		   "Dropped packets by reason; dfwctl-traffic(8) explains them."},
 	[WOULD_DROPS] = {"dfw_vport_would_drop_packets_total", "counter",
 			 "Passed packets that would have been dropped, but for monitor mode."},
 	[RULE_PACKETS] = {"dfw_rule_packets_total", "counter",

@@ -107,7 +107,7 @@ groups:
           summary: >-
             packets drop on {{ $labels.instance }} for lack of memory or time
             ({{ $labels.reason }})
-          description: No rule caused these drops. dfwctl-traffic(8), REASONS, gives advice.
+          description: No rule caused these drops. `dfwctl drops -v` gives advice.
       - alert: DfwEventsLost
         expr: increase(dfw_events_lost_total[10m]) > 0
         labels: {severity: warning}

@@ -407,7 +407,6 @@ static enum exit_status run_api_stop(const struct invocation *call)
 const struct command api_stop_command = {
 	.name = "api stop",
 	.help = "stop the API and the console, now and at each boot",
-	.details = "The certificate and the tokens are kept. Filtering is not affected.",
 	.audited = true,
 	.run = run_api_stop,
 };
@@ -438,11 +437,8 @@ const struct command api_start_command = {
 		     .optional = true},
 	OPTIONS(api_start_options),
 	.help = "serve the API and the console over HTTPS",
-	.details =
-		"Creates a certificate for this host's name and addresses, and starts dfw-api(8), "
-		"now and at each boot. The certificate is valid for 825 days; running the "
-		"command again renews it. Without systemd the server runs in the foreground. "
-		"The command prints the address once the server has answered a request.",
+	.details = "Creates a certificate, and starts dfw-api(8) now and at each boot. Run the "
+		   "command again within 825 days to renew the certificate.",
 	.signature = signature_of_api_started,
 	.audited = true,
 	.run = run_api_start,
@@ -457,9 +453,8 @@ const struct command api_certificate_command = {
 	.argument = FILE_ARGUMENT("the file to write, for `api start --cert`"),
 	OPTIONS(api_certificate_options),
 	.help = "issue a certificate for the API of another host",
-	.details =
-		"Run it on the host that has the cluster's CA. Clients then need only one CA for "
-		"all hosts. The file holds a secret key.",
+	.details = "Run it on the CA's host, so that clients need only one CA. The file holds a "
+		   "secret key.",
 	.signature = signature_of_issued_certificate,
 	.audited = true,
 	.run = run_api_certificate,

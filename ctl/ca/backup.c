@@ -517,12 +517,9 @@ const struct command backup_command = {
 	.audited = true,
 	.argument = {BACKUP_ARGUMENT},
 	.help = "back up this host's state and configuration to a file",
-	.details =
-		"The file is a compressed tar archive of mode 0600. It has dfwd's configuration "
-		"and the state folder: vports, policies and their history, the flow history, the "
-		"host's key, and "
-		"the cluster's CA if it is on this host. The daemons can keep running. If the flow "
-		"history cannot be read, the rest is saved, and the exit status is 4.",
+	.details = "The file is a tar archive with dfwd's configuration and the state folder, "
+		   "including the flow history and this host's keys. The daemons can keep running. "
+		   "If only the flow history cannot be read, the exit status is 4.",
 	.signature = signature_of_backup_result,
 	.run = run_backup,
 };
@@ -534,20 +531,13 @@ const struct command restore_command = {
 	OPTIONS(restore_options),
 	.help = "restore this host's state from a backup",
 	.details =
-		"The daemons must be stopped, except with --ca. A damaged file changes nothing. "
-		"The previous state stays in the folder " PREVIOUS
-		" of the state folder, until the next restore. An existing configuration stays.\n"
-		"State that is newer than the backup takes precedence, and is listed. If the disk "
-		"still has an intact later state of this host, its vports, policy, blocks and "
-		"tokens stay. Otherwise a member of a cluster gets them from the other hosts when "
-		"its daemons start. Until then its VMs are blocked, and it accepts no login. If "
-		"neither tells which tokens were revoked, all are suspended: see `token resume`.\n"
-		"If the host's own vport would then enforce the backup's policy and blocks, the "
-		"restore needs --force=lockout: they may no longer admit you.\n"
-		"The host waits for one host that was not restored, or else for all hosts. "
-		"--report waits up to 30 seconds for that. --force=lost-hosts, without FILE, ends "
-		"the wait: the vports then replace what the absent hosts know of them, even a "
-		"quarantine.",
+		"Stop the daemons first, except with --ca. The previous state moves to the "
+		"folder " PREVIOUS ", and an existing configuration stays.\n"
+		"State that is newer than the backup wins, whether it is still on the disk or on "
+		"other hosts. A member of a cluster blocks its VMs and logins until it has heard "
+		"from one host that was not restored, or else from all. --force=lost-hosts, "
+		"without FILE, ends that wait, at the risk of undoing a quarantine. If nothing "
+		"tells which tokens were revoked, all are suspended until `token resume`.",
 	.signature = signature_of_restore_result,
 	.run = run_restore,
 };

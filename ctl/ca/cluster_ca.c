@@ -656,9 +656,8 @@ const struct command cluster_init_command = {
 	.audited = true,
 	OPTIONS(cluster_init_options),
 	.help = "create a cluster with this host as its first member",
-	.details = "This host gets the cluster's CA, and a certificate as operator and writer of "
-		   "the policy. The active policy becomes the cluster's, as a new generation. This "
-		   "requires dfwd and dfwsyncd to be running.",
+	.details = "This host gets the cluster's CA, and becomes an operator host and the writer. "
+		   "Its policy becomes the cluster's. dfwd and dfwsyncd must be running.",
 	.signature = signature_of_new_cluster,
 	.run = run_cluster_init,
 };
@@ -669,16 +668,10 @@ const struct command cluster_invite_command = {
 	.argument = {.name = "NAME", .help = "name of the new host", .check = check_host_name},
 	OPTIONS(cluster_invite_options),
 	.help = "on the CA's host: create an invitation for a new host",
-	.details =
-		"An invitation holds a certificate, the trust bundle and the cluster's addresses. "
-		"Without --request it also holds the new host's secret key: transfer it securely. "
-		"For a host that is a member already, the invitation holds another certificate: "
-		"for its new key with --request, or as an operator host with --operator.",
+	.details = "Without --request, the invitation holds the new host's secret key, so transfer "
+		   "it securely. Inviting a member gives it a new certificate.",
 	.run = run_cluster_invite,
 };
-
-#define LOST_WITH_HOST \
-	"The tokens that were added on it become void, and its flow history is no longer read."
 
 const struct command cluster_revoke_command = {
 	.name = "cluster revoke",
@@ -686,13 +679,10 @@ const struct command cluster_revoke_command = {
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_revoke_options),
 	.help = "on the CA's host: remove a host from the cluster",
-	.details =
-		"The trust bundle records the revocation, and spreads from host to host. Each host "
-		"ends its sessions with the revoked one at once. The revoked host's own vports "
-		"stay as they are. On the other hosts their addresses lose all rights of their "
-		"groups, and match every denial that selects vports, until `cluster forget`.\n"
-		"Its changes remain valid if they have reached this host; all hosts discard the "
-		"others. If it was the writer of the policy, this host takes over. " LOST_WITH_HOST,
+	.details = "All hosts end their sessions with it, void its tokens, and discard those of "
+		   "its changes that have not reached this host. Until `cluster forget`, its VMs "
+		   "match every denial of vports and no allowance. Its flow history is no longer "
+		   "read. If it was the writer, this host takes over.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_revoke,
 };
@@ -703,14 +693,9 @@ const struct command cluster_forget_command = {
 	.argument = {.name = "NAME", .help = "name or id of the host", .check = check_host_name},
 	OPTIONS(cluster_forget_options),
 	.help = "on the CA's host: revoke a host, and remove all records of it",
-	.details =
-		"Use it for a host that is permanently lost, has left, or was reinstalled. Its "
-		"vports leave their groups, and a new host can take its name. If it is the "
-		"writer of the policy, this host takes over. " LOST_WITH_HOST
-		"\nIf a rule holds one of its VMs back by tag or name, the command names both and "
-		"refuses, since that VM may still run.\n"
-		"With --force=unknown-host, an id from a reusable invitation is accepted even if "
-		"its host has never connected.",
+	.details = "Use it for a host that is lost, has left, or was reinstalled. Its vports leave "
+		   "their groups, and a new host can take its name. The command refuses while a "
+		   "rule holds back one of its VMs, which may still run.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_forget,
 };
@@ -720,11 +705,8 @@ const struct command cluster_rotate_command = {
 	.audited = true,
 	OPTIONS(cluster_rotate_options),
 	.help = "replace keys without downtime",
-	.details = "Without --ca this host gets a new key. If the CA is on another host, the "
-		   "command prints the steps instead. With --ca, on the CA's host, the CA gets a "
-		   "new key beside the old one. Each host gets a new certificate as soon as it is "
-		   "reachable. When `cluster status` shows all new certificates, use --ca "
-		   "--retire to stop trusting the old key.",
+	.details = "Without options, this host gets a new key. After --ca, wait until `cluster "
+		   "status` shows all new certificates, and then use --ca --retire.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_rotate,
 };

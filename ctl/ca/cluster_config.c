@@ -259,8 +259,6 @@ const struct command cluster_address_command = {
 		     .check = check_cluster_address},
 	OPTIONS(address_options),
 	.help = "give this host another address",
-	.details = "The other hosts accept the new address when the old one has not answered for "
-		   "5 seconds. If both answer, the new one is refused as a clone.",
 	.signature = signature_of_new_address,
 	.run = run_cluster_address,
 };

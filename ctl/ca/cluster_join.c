@@ -421,8 +421,6 @@ const struct command cluster_request_command = {
 	.name = "cluster request",
 	.argument = {.name = "NAME", .help = "name of this host", .check = check_host_name},
 	.help = "on the new host: generate its key and a certificate request",
-	.details = "Prints the request for `cluster invite --request`. The secret key never "
-		   "leaves the host.",
 	.run = run_cluster_request,
 };
 
@@ -432,13 +430,9 @@ const struct command cluster_join_command = {
 	.argument = FILE_ARGUMENT("the invitation; - is the standard input"),
 	OPTIONS(cluster_join_options),
 	.help = "join a cluster with an invitation",
-	.details = "If the daemons run, the command fails unless another host answers on both TCP "
-		   "ports of the cluster within 15 seconds. The host then keeps trying, until "
-		   "`cluster leave`.\n"
-		   "A host that is a member already takes the new certificate; it needs no "
-		   "--address.\nThe cluster's policy replaces the host's own. If it would lock an "
-		   "operator out of a vport of --type host, the host keeps its former rules, and "
-		   "`status` fails.",
+	.details = "The cluster's policy replaces the host's own, unless that would lock an "
+		   "operator out of the host. If no member answers within 15 seconds, the command "
+		   "fails, but the host keeps trying until `cluster leave`.",
 	.signature = signature_of_new_member,
 	.run = run_cluster_join,
 };
@@ -448,9 +442,8 @@ const struct command cluster_adopt_command = {
 	.audited = true,
 	.argument = FILE_ARGUMENT("a reusable invitation; - is the standard input"),
 	.help = "take over the CA of a lost host, from a reusable invitation",
-	.details = "The invitation has the CA's key, and the cluster knows its hosts, so no backup "
-		   "is needed. Only one host should use the CA at a time. If two have signed, the "
-		   "revocations of both hold, and `cluster renew` on either unites them.",
+	.details = "No backup is needed. Only one host should use the CA; if two have signed, "
+		   "`cluster renew` unites their revocations.",
 	.signature = signature_of_trust_change,
 	.run = run_cluster_adopt,
 };

@@ -57,9 +57,7 @@ static enum exit_status run_cluster_pending(const struct invocation *call)
 const struct command cluster_pending_command = {
 	.name = "cluster pending",
 	.help = "on the CA's host: the invitations that have not been used",
-	.details = "`cluster forget` withdraws the invitation of a new host. One whose deadline "
-		   "has passed is listed until `cluster renew` revokes it. A reusable invitation "
-		   "is a copy of the CA, and is not listed.",
+	.details = "`cluster forget` withdraws one. Reusable invitations are not listed.",
 	.signature = signature_of_pending_result,
 	.run = run_cluster_pending,
 };

@@ -56,11 +56,8 @@ const struct command cluster_store_command = {
 		     .optional = true},
 	OPTIONS(cluster_store_options),
 	.help = "show or change how the policy's writer is chosen",
-	.details = "With etcd the operator hosts elect the writer; with the local store only "
-		   "`cluster takeover` changes it. dfwsyncd switches within a second. Run the same "
-		   "command on every host of the cluster. The given files are copied into the "
-		   "cluster folder, and files that are not given stay. A switch to the local store "
-		   "deletes them. See dfw-etcd(7).",
+	.details = "Run it on every host, see dfw-etcd(7). The files are copied into the cluster "
+		   "folder; a switch to the local store deletes them.",
 	.signature = signature_of_store_setting,
 	.run = run_cluster_store,
 };

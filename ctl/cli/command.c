@@ -156,7 +156,7 @@ const char *option_help(struct arena *arena, const struct option_spec *spec)
 	const uint32_t named_only = spec->checks & ~spec->bare_checks;
 	const char *help = spec->help;
 
-	if (spec->checks)
+	if (spec->bare_checks)
 		help = arena_printf(arena, "%s: %s", help, checks_text(arena, spec->bare_checks));
 	if (named_only)
 		help = arena_printf(arena, "%s; only by name: %s", help,

@@ -41,13 +41,13 @@ static void print_man_text(const char *text)
 		print_character(*text);
 }
 
-/* Prints text escaped for roff, wrapped onto lines of its own. */
-static void print_man_line(const char *text)
+/* Prints one line of text, escaped for roff and wrapped. Returns where the next line begins. */
+static const char *print_man_line(const char *text)
 {
 	size_t width = 0;
 
 	begin_line(text);
-	for (; *text; text++, width++) {
+	for (; *text && *text != '\n'; text++, width++) {
 		if (*text == ' ' && width >= LINE_WIDTH) {
 			putchar('\n');
 			begin_line(text + 1);
@@ -57,6 +57,25 @@ static void print_man_line(const char *text)
 		}
 	}
 	putchar('\n');
+	return *text ? text + 1 : text;
+}
+
+/* Prints a command's details. Each line is a paragraph, or an example if it is indented. */
+static void print_details(const char *text)
+{
+	while (*text) {
+		if (*text == ' ') {
+			puts(".IP\n.EX");
+			for (text += strspn(text, " "); *text && *text != '\n'; text++)
+				print_character(*text);
+			text += strspn(text, "\n");
+			puts("\n.EE");
+		} else {
+			text = print_man_line(text);
+		}
+		if (*text && *text != ' ')
+			puts(".PP");
+	}
 }
 
 /* Prints a tagged paragraph (.TP). `font` is the macro for the tag, such as ".B". */
@@ -65,19 +84,15 @@ static void print_tagged(const char *font, const char *tag, const char *text)
 	printf(".TP\n%s ", font);
 	print_man_text(tag);
 	putchar('\n');
-	if (text)
-		print_man_line(text);
+	print_man_line(text);
 }
 
-/* Prints an option such as "--dev IF", and then switches back to `font`. */
-static void print_option_form(const struct option_spec *spec, const char *font)
+/* Prints an option such as "--dev IF" in a bold line. */
+static void print_option_form(const struct option_spec *spec)
 {
 	print_man_text(spec->name);
-	if (spec->argument) {
-		fputs(" \\fI", stdout);
-		print_man_text(spec->argument);
-		fputs(font, stdout);
-	}
+	if (spec->argument)
+		printf(" \\fI%s%s\\fB", spec->argument, spec->repeats ? "..." : "");
 }
 
 static void print_option(const struct option_spec *spec)
@@ -87,14 +102,49 @@ static void print_option(const struct option_spec *spec)
 	printf(".TP\n.B ");
 	if (spec->letter)
 		printf("\\-%c, ", spec->letter);
-	print_option_form(spec, "\\fR");
+	print_option_form(spec);
 	putchar('\n');
-	print_man_text(option_help(&arena, spec));
-	if (spec->required)
-		printf("; needed");
-	if (spec->repeats)
-		printf("%s may be repeated", spec->required ? "," : ";");
-	putchar('\n');
+	print_man_line(option_help(&arena, spec));
+	if (spec->required && spec->unless)
+		print_man_line(arena_printf(&arena, "(needed without %s)", spec->unless));
+}
+
+/* The checks of --force matter enough to stand with each command. */
+static bool options_read_alike(const struct option_spec *a, const struct option_spec *b)
+{
+	if (a->checks)
+		return a == b;
+	return streq(a->name, b->name) && streq(a->help, b->help) && a->letter == b->letter &&
+	       a->required == b->required;
+}
+
+/* Returns the first command of the page that has this option, and so describes it. */
+static const struct command *describing_command(const struct help_topic *topic,
+						const struct option_spec *spec)
+{
+	for (size_t i = 0; topic->commands[i]; i++)
+		for (size_t k = 0; k < topic->commands[i]->nr_options; k++)
+			if (options_read_alike(&topic->commands[i]->options[k], spec))
+				return topic->commands[i];
+	return NULL;
+}
+
+/* Names, in one paragraph, the options of `command` that `earlier` has described. */
+static void print_shared_options(const struct help_topic *topic, const struct command *command,
+				 const struct command *earlier)
+{
+	size_t nr = 0;
+
+	for (size_t i = 0; i < command->nr_options; i++) {
+		if (describing_command(topic, &command->options[i]) != earlier)
+			continue;
+		fputs(nr++ ? ", " : ".TP\n.B ", stdout);
+		print_man_text(command->options[i].name);
+	}
+	if (!nr)
+		return;
+	fputs("\nas for ", stdout);
+	print_man_line(command_spelling(earlier));
 }
 
 /* Returns the command's operation, or a stand-in if it has none. Its `signature` describes the JSON
@@ -127,29 +177,9 @@ enum exit_status print_schema(void)
 	return print_json(schema);
 }
 
-static void print_json_summary(const struct command *command)
-{
-	const struct operation row = command_row(command);
-
-	if (!row.signature)
-		return;
-	puts(".PP\nWith\n.BR \\-j :");
-	print_man_line(operation_returns(&row));
-}
-
-static void man_option_synopsis(const struct option_spec *spec)
-{
-	printf(spec->required ? " " : " [");
-	print_option_form(spec, "\\fB");
-	if (spec->repeats)
-		printf(" ..");
-	if (!spec->required)
-		printf("]");
-}
-
 static void man_argument_synopsis(const struct argument_spec *argument)
 {
-	const char *more = argument->repeats ? " .." : "";
+	const char *more = argument->repeats ? "..." : "";
 
 	if (argument->name)
 		printf(argument->optional ? " [\\fI%s%s\\fB]" : " \\fI%s%s\\fB", argument->name,
@@ -162,60 +192,66 @@ static void print_argument(const struct argument_spec *argument)
 		print_tagged(".I", argument->name, argument->help);
 }
 
-static void print_command(const struct command *command)
+static void print_command(const struct help_topic *topic, const struct command *command)
 {
+	const char *help = command_help(command);
+
 	printf(".SS \"dfwctl ");
 	print_man_text(command_spelling(command));
 	man_argument_synopsis(&command->argument);
 	man_argument_synopsis(&command->more);
-	for (size_t i = 0; i < command->nr_options; i++)
-		if (!command->options[i].rare)
-			man_option_synopsis(&command->options[i]);
-	puts("\"");
-	print_man_text(command_help(command));
+	for (size_t i = 0; i < command->nr_options; i++) {
+		if (command->options[i].required && !command->options[i].unless) {
+			putchar(' ');
+			print_option_form(&command->options[i]);
+		}
+	}
+	printf("\"\n%c", toupper((unsigned char)help[0]));
+	print_man_text(help + 1);
 	puts(".");
 	if (command->details)
-		print_man_line(command->details);
+		print_details(command->details);
 	print_argument(&command->argument);
 	print_argument(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
-		print_option(&command->options[i]);
-	print_json_summary(command);
+		if (describing_command(topic, &command->options[i]) == command)
+			print_option(&command->options[i]);
+	for (size_t i = 0; topic->commands[i] != command; i++)
+		print_shared_options(topic, command, topic->commands[i]);
 }
 
 static void print_reasons(void)
 {
-	puts(".SH REASONS\nWhy a packet was dropped, in\n.BR stats ,\nevents and dfwd's log.");
-	for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++) {
-		print_tagged(".B", reason_texts[i].name, NULL);
-		printf("%s.\nAdvice: ", reason_texts[i].help);
-		print_man_line(reason_texts[i].advice);
-	}
+	for (size_t i = DFW_REASON_PASSED + 1; i < DFW_REASON_COUNT; i++)
+		print_tagged(".B", reason_texts[i].name, reason_texts[i].help);
 }
 
 static void print_man_checks(void)
 {
-	puts(".SH CHECKS\n"
-	     "A refusal that an operator can override names its check, as in\n"
-	     ".BR \\-\\-force=assertion .\n"
-	     "That option waives this check alone; separate several names with commas.\n"
-	     "Without a name, it waives only the first check that refuses, unless the command's\n"
-	     "help lists that one as \\(lqonly by name\\(rq. Beside a name, it adds nothing.");
+	fputs(man_checks, stdout);
 	for (size_t i = 0; i < NR_CHECKS; i++)
 		print_tagged(".B", check_infos[i].name, check_infos[i].help);
 }
 
+static void print_problem_names(const char *heading, bool errors)
+{
+	const char *separator = "";
+
+	printf(".SS %s\n", heading);
+	for (size_t i = 0; i < NR_PROBLEMS; i++) {
+		if (problem_kinds[i].is_error != errors)
+			continue;
+		fputs(separator, stdout);
+		print_man_text(problem_kinds[i].name);
+		separator = ",\n";
+	}
+	puts(".");
+}
+
 static void print_man_problems(void)
 {
-	puts(".SH PROBLEMS\n"
-	     "The commands status and doctor and the metrics name problems so.\n"
-	     "An error makes the exit status 1.");
-	for (size_t i = 0; i < NR_PROBLEMS; i++) {
-		print_tagged(".B", problem_kinds[i].name, NULL);
-		fputs(problem_kinds[i].is_error ? "An error.\nAdvice: " : "A warning.\nAdvice: ",
-		      stdout);
-		print_man_line(problem_kinds[i].advice);
-	}
+	print_problem_names("Errors", true);
+	print_problem_names("Warnings", false);
 }
 
 static void print_open_vports(void)
@@ -248,13 +284,15 @@ static const struct {
 	const char *text;
 	void (*print_list)(void); /* prints the generated rest, if there is any */
 } sections[] = {
-	{"status", "PROBLEMS", "", print_man_problems},
+	{"status", "PROBLEMS", man_problems, print_man_problems},
+	{"vport", "STATES", man_states, NULL},
 	{"vport", "OPEN VPORTS", man_open_vports, print_open_vports},
 	{"vport", "NETWORKS", man_networks, NULL},
 	{"uplink", "UPLINKS", man_uplinks, print_man_uplinks},
 	{"guard", "GUARDS", man_guards, NULL},
-	{"traffic", "EVENTS", man_events, NULL},
-	{"traffic", "REASONS", "", print_reasons},
+	{"policy", "FINDINGS", man_findings, NULL},
+	{"policy", "IMPORTS", man_imports, NULL},
+	{"traffic", "REASONS", man_reasons, print_reasons},
 };
 
 /* tools/man.sh splits the output at each page's first line, .TH. */
@@ -272,50 +310,28 @@ static void print_topic_page(const struct help_topic *topic)
 
 	snprintf(name, sizeof(name), "dfwctl-%s", topic->name);
 	begin_page(name);
-	printf(".SH NAME\n%s \\- %s in the dfw firewall\n", name, topic->title);
-	puts(".SH SYNOPSIS\n.nf");
+	printf(".SH NAME\n%s \\- %s\n.SH COMMANDS\n", name, topic->title);
 	for (size_t i = 0; topic->commands[i]; i++)
-		if (!command_is_folded(topic->commands[i]))
-			printf("\\fBdfwctl %s\\fR ..\n", topic->commands[i]->name);
-	puts(".fi\n.SH COMMANDS");
-	for (size_t i = 0; topic->commands[i]; i++)
-		print_command(topic->commands[i]);
+		print_command(topic, topic->commands[i]);
 	for (size_t i = 0; i < ARRAY_SIZE(sections); i++) {
 		if (!streq(sections[i].topic, topic->name))
 			continue;
-		fputs(sections[i].text, stdout);
+		printf(".SH %s\n%s", sections[i].heading, sections[i].text);
 		if (sections[i].print_list)
 			sections[i].print_list();
 	}
-	puts(".SH SEE ALSO\n"
-	     ".BR dfwctl (8)\n"
-	     "has the options of all commands, the exit status, and a list of the other pages.\n"
-	     ".B dfwctl \\-\\-schema\n"
-	     "describes the fields of the JSON output.");
-}
-
-static void print_topic_summary(const struct help_topic *topic)
-{
-	printf(".TP\n.BR dfwctl\\-%s (8)\n%s:\n", topic->name, topic->title);
-	fputs(topic->commands[0]->name, stdout);
-	for (size_t i = 1; topic->commands[i]; i++)
-		if (!command_is_folded(topic->commands[i]))
-			printf(",\n%s", topic->commands[i]->name);
-	puts(".");
-	for (size_t i = 0; i < ARRAY_SIZE(sections); i++)
-		if (streq(sections[i].topic, topic->name))
-			printf("See there for %s.\n", sections[i].heading);
+	puts(".SH SEE ALSO\n.BR dfwctl (8)");
 }
 
 enum exit_status print_man_page(void)
 {
 	begin_page("dfwctl");
 	fputs(man_introduction, stdout);
-	puts(".SH COMMANDS\nEach group of commands has a page of its own.");
+	puts(".SH COMMANDS");
 	for (size_t i = 0; i < nr_help_topics; i++)
-		print_topic_summary(&help_topics[i]);
+		printf(".TP\n.BR dfwctl\\-%s (8)\n%s\n", help_topics[i].name, help_topics[i].title);
 	puts(".SH OPTIONS\n"
-	     "They may come before or after the command.");
+	     "These may come before or after any command.");
 	for (size_t i = 0; i < nr_global_options; i++)
 		print_option(&global_options[i]);
 	print_man_checks();

@@ -101,24 +101,14 @@ static const struct option_spec audit_options[] = {
 const struct command audit_command = {
 	.name = "audit",
 	OPTIONS(audit_options),
-	.details = "Each host logs the changes that it carries out or refuses, except dry runs and "
-		   "requests that change nothing. This command merges the logs into one row for "
-		   "each action of a user; -j also shows the underlying entries. A change of a "
-		   "vport shows the old and new values. A change of the policy shows the start "
-		   "of its diff, of which --csv and -j have up to 24 KiB. "
-		   "FROM is authenticated by the host's certificate; USER is "
-		   "as reported by that host. A user of the API is shown by name, followed by the "
-		   "token's ID if the table has several users of that name; -j always shows "
-		   "NAME@HOST/TOKEN.\n"
-		   "The changes of an unreachable host are taken from another host's copy, which "
-		   "may lack the most recent ones.\n"
-		   "A host keeps 32 MiB of changes, and 8 MiB of failed requests. A full log drops "
-		   "entries older than 400 days, then the diffs of the user who has the most, and "
-		   "then that user's entries. If lost entries could have matched, the command "
-		   "names their period, and exits with 4. Each entry is also written to dfwd's log "
-		   "with "
-		   "the prefix \"audit:\". Root can alter the log of its own host, so forward it "
-		   "to a log server if you need evidence.",
+	.details = "Each host logs the changes that it makes or refuses, with old and new values, "
+		   "or up to 24 KiB of a policy's diff. FROM is authenticated by the host's "
+		   "certificate, and USER is what that host reports. The entries of an unreachable "
+		   "host come from another's copy.\n"
+		   "A host keeps 32 MiB of changes and 8 MiB of failures. A full log drops entries "
+		   "older than 400 days, then those of the user who has the most; the exit status "
+		   "is 4 if these could have matched. Root can alter the log, so forward dfwd's "
+		   "lines with \"audit:\" to a log server for evidence.",
 	.operation = "audit",
 	.run = run_audit,
 };

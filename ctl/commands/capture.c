@@ -187,12 +187,10 @@ const struct command capture_command = {
 		     .repeats = true},
 	OPTIONS(capture_options),
 	.help = "write the packets of a vport or a rule to a file for Wireshark",
-	.details =
-		"Passed and dropped packets are captured on all hosts, so a capture follows its VM "
-		"through a migration. Each packet has a comment with its vport, verdict and rule. "
-		"To watch live, use `-w - | wireshark -k -i -`. Packets that come too fast are "
-		"counted as lost. If a host has not captured all the time, the exit status is 4. "
-		"Only operator hosts receive packets from other hosts.",
+	.details = "Each packet has a comment with its vport, verdict and rule, and the capture "
+		   "follows a migration. Only operator hosts receive packets from other hosts. To "
+		   "watch live:\n"
+		   "  dfwctl capture --vport web1 -w - | wireshark -k -i -",
 	.operation = "capture",
 	.run = run_capture,
 };

@@ -182,12 +182,10 @@ static enum exit_status print_leave(const struct invocation *call, const json_t 
 const struct command cluster_status_command = {
 	.name = "cluster status",
 	.help = "the hosts of the cluster and its policy",
-	.details = "STATE is as this host sees it. LAG counts the generations that a host is "
-		   "behind, and is at least 1 if the host has another policy.\n"
-		   "A fork arises if two hosts write the policy during a network partition. The "
-		   "sides are merged part by part. If both have written a part, the later takeover "
-		   "wins, or else the higher number. The losers stay in `policy history` under new "
-		   "numbers, and are named here until the disputed part is written again.",
+	.details =
+		"LAG counts the generations that a host is behind. A fork arises if two hosts "
+		"write the same part of the policy during a network partition. The later takeover "
+		"wins, or else the higher generation, and the loser stays in `policy history`.",
 	.operation = "cluster-status",
 	.print = print_cluster_stub,
 };
@@ -201,8 +199,7 @@ const struct command cluster_takeover_command = {
 	.name = "cluster takeover",
 	OPTIONS(takeover_options),
 	.help = "make this host the writer of the policy",
-	.details = "Use it when the writer is lost, or to transfer that role to this host. This "
-		   "host first fetches the newest policy that any live host has.",
+	.details = "This host first fetches the newest policy that any live host has.",
 	.operation = "cluster-takeover",
 	.print = print_takeover_stub,
 };
@@ -213,11 +210,9 @@ static const struct option_spec cluster_leave_options[] = {
 const struct command cluster_leave_command = {
 	.name = "cluster leave",
 	.help = "leave the cluster",
-	.details = "The other hosts are notified, and this host's key and certificate are deleted. "
-		   "The policy stays active, but its groups contain only the vports of this host.\n"
-		   "While other members remain, the command refuses on the writer, and on the only "
-		   "host that has the CA. It also refuses if a rule by tag or name would no longer "
-		   "hold between this host's VMs and those of the others, and names them.",
+	.details = "The host's key is deleted. The policy stays active, but its groups contain "
+		   "only this host's vports. The command refuses on the writer, on the only host "
+		   "with the CA, and if a denial between hosts would end.",
 	OPTIONS(cluster_leave_options),
 	.operation = "cluster-leave",
 	.print = print_leave,

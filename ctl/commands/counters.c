@@ -57,9 +57,6 @@ const struct command sync_counters_command = {
 	.name = "sync counters",
 	OPTIONS(host_options),
 	.help = "counters of dfwsyncd",
-	.details = "Shows the counters that are not 0, or all with -j. They count since dfwsyncd "
-		   "became a member. Messages from outside the cluster are dropped and counted "
-		   "here: see dfwsyncd(8).",
 	.operation = "sync-counters",
 	.print = print_sync_counters_stub,
 };

@@ -110,11 +110,9 @@ const struct command doctor_command = {
 	.name = "doctor",
 	OPTIONS(doctor_options),
 	.help = "check this host and the cluster, and give advice",
-	.details = "Lists the same problems as `status`, even if dfwd is not running. It also "
-		   "lists the warnings about the vports and uplinks of all hosts, and waits for a "
-		   "complete comparison of their kernels with the policy. It sends a request "
-		   "to this host's dfw-api, if there is one. See PROBLEMS. The exit "
-		   "status is 1 if there is an error; warnings do not change it.",
+	.details = "Lists the problems of `status`, even without dfwd. It adds the warnings of all "
+		   "hosts, a complete comparison of their kernels with the policy, and a test of "
+		   "this host's dfw-api. It exits with 1 if there is an error.",
 	.operation = "doctor",
 	.run = run_doctor,
 };

@@ -236,16 +236,8 @@ static const struct option_spec drops_options[] = {
 const struct command drops_command = {
 	.name = "drops",
 	OPTIONS(drops_options),
-	.details =
-		"In a cluster, all hosts are queried. Each host keeps its last 16384 drops, even "
-		"across a restart of dfwd. During a flood it records a sample and counts the rest, "
-		"evicting the oldest records of the vport with the most drops. Only operator hosts "
-		"receive packet contents from other hosts. Every guest runs IPv6 "
-		"autoconfiguration, even if its vport has no IPv6 address. These drops, and "
-		"frames that are meant for other machines, are hidden and counted, unless --all or "
-		"--reason is given. A VM that claims another machine's address is never hidden. "
-		"A multicast or broadcast packet that several vports have dropped for the same "
-		"reason is listed once, with the number of further vports.",
+	.details = "Each host keeps its last 16384 drops, and a sample during a flood. Only "
+		   "operator hosts receive packet contents from other hosts.",
 	.operation = "drops",
 	.run = run_drops,
 };

@@ -306,9 +306,8 @@ const struct command flow_list_command = {
 	.name = "flow list",
 	OPTIONS(flow_options),
 	.help = "active flows, of all hosts",
-	.details = "PACKETS and BYTES show the initiator first, then the responder. Each other "
-		   "host sends at most 5000 flows. If one has more, the exit status is 4. With "
-		   "--sort rate and --most, each host sends its busiest flows.",
+	.details = "PACKETS and BYTES show the initiator first. Each other host sends at most 5000 "
+		   "flows; if it has more, the exit status is 4.",
 	.operation = "flow-list",
 	.run = run_flow_list,
 };
@@ -317,9 +316,7 @@ const struct command flow_find_command = {
 	.name = "flow find",
 	OPTIONS(flow_find_options),
 	.help = "flows of the whole cluster, both ends in one line",
-	.details = "A flow between two vports is known to both: FROM is the vport and host that "
-		   "began it, TO the other end. An end that is not a vport of the cluster, or "
-		   "that has no such flow, is \"-\".",
+	.details = "An end that is no vport, or lacks the flow, is \"-\".",
 	.operation = "flow-find",
 	.run = run_flow_find,
 };
@@ -328,11 +325,9 @@ const struct command flow_kill_command = {
 	.name = "flow kill",
 	OPTIONS(flow_kill_options),
 	.help = "end flows",
-	.details = "The next packet of a killed flow is evaluated against the rules. A TCP "
-		   "connection ends, because that packet is not a SYN (unless the profile says "
-		   "`strict off`). Without an option that selects flows, every connection of every "
-		   "VM of the cluster would end: that needs --force. Only an operator host can end "
-		   "flows on other hosts.",
+	.details = "The rules decide the next packet, so a TCP connection ends unless the profile "
+		   "has `strict off`. Ending all flows needs --force. Only an operator host can "
+		   "end those of other hosts.",
 	.operation = "flow-kill",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_flow_kill,

@@ -195,14 +195,8 @@ static const struct option_spec flow_history_options[] = {
 const struct command flow_history_command = {
 	.name = "flow history",
 	OPTIONS(flow_history_options),
-	.details = "Each host records the traffic of its vports for 30 days: see THE FLOW LOG in "
-		   "dfwd(8). Flows that are still open are included. A connection between two "
-		   "vports counts once. Vports are shown with their current names and tags, and "
-		   "deleted vports with their last ones. Source ports are not recorded, so --port "
-		   "selects the destination port.\n"
-		   "A row is listed if it had traffic in the time range. Counters have a "
-		   "resolution of 5 minutes for the last 2 hours, an hour for the last 2 days, and "
-		   "a day before that. Lines that begin with \"incomplete\" name the hosts' gaps.",
+	.details = "See THE FLOW LOG in dfwd(8). A connection between two vports counts once, "
+		   "under their current names and tags. --port selects the destination port.",
 	.operation = "flow-history",
 	.print = print_flow_history_stub,
 };

@@ -453,8 +453,8 @@ static const struct option_spec group_add_options[] = {
 const struct command group_list_command = {
 	.name = "group list",
 	.help = "the groups of the active policy",
-	.details = "POLICY counts the members that the policy names, ADDED the addresses and "
-		   "prefixes that `group add` has added.",
+	.details =
+		"POLICY counts the members that the policy names, and ADDED those of `group add`.",
 	.operation = "group-list",
 	.print = print_columns,
 };
@@ -463,8 +463,6 @@ const struct command group_show_command = {
 	.name = "group show",
 	.argument = GROUP_ARGUMENT,
 	.help = "the members of a group",
-	.details = "Each tag, vport and nested group is followed by its current addresses on all "
-		   "hosts, and each host name by the addresses that VMs have resolved for it.",
 	.operation = "group-show",
 	.print = print_group_stub,
 };
@@ -475,26 +473,11 @@ const struct command group_add_command = {
 	.more = MEMBER_ARGUMENTS("an address, a prefix, or a range as FIRST-LAST"),
 	OPTIONS(group_add_options),
 	.help = "add addresses to a group",
-	.details =
-		"The change is active when the command returns. Existing flows are re-evaluated on "
-		"their next packet. Packets see all of it at once. The addresses stay in "
-		"the group when a new policy has a group of that name, and when dfwd starts again. "
-		"A range is added as the equivalent list of prefixes.\n"
-		"A line of a file has addresses, prefixes, ranges or ADDRESS NETMASK. Counts, "
-		"further columns after a comma or a tab, and a comment after # or ; may follow. "
-		"Two addresses alone are a range if a header row or a prefix length in the third "
-		"column says so, and are otherwise refused. JSON needs --field if several "
-		"fields hold addresses. In CSV and JSON, a column with a last address, a netmask "
-		"or a "
-		"prefix length is used if its name says so, or --field does. A line that is not "
-		"understood whole is reported, "
-		"and nothing is changed.\n"
-		"`feed add` follows a published list. With --replace, the "
-		"additions and the removals are one change. An empty file is refused.\n"
-		"In a cluster the change enters the cluster log. Unreachable hosts are reported "
-		"with exit status 4, and receive the change when they return, as do new hosts. A "
-		"change with --local or --host does not enter the cluster log; a member that is "
-		"removed this way returns when that host's daemons start again.",
+	.details = "The change is atomic, applies to open flows, and outlasts restarts and new "
+		   "policies. A host that is away gets it when it returns, unless --local or "
+		   "--host is given.\n"
+		   "A file lists addresses, prefixes, ranges or ADDRESS NETMASK. If it is empty, "
+		   "or a line is not understood whole, nothing is changed.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,
@@ -506,8 +489,7 @@ const struct command group_del_command = {
 	.more = MEMBER_ARGUMENTS("an address, a prefix or a range, as it was added"),
 	OPTIONS(group_options),
 	.help = "remove addresses from a group",
-	.details = "Only addresses of `group add` can be removed. To remove a member that the "
-		   "policy names, change the policy.",
+	.details = "To remove a member that the policy names, change the policy.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-del",
 	.run = run_group_change,
@@ -518,23 +500,12 @@ const struct command block_command = {
 	.argument = MEMBER_ARGUMENTS("an address, a prefix, or a range as FIRST-LAST"),
 	OPTIONS(group_add_options),
 	.help = "drop all packets from or to an address",
-	.details = "A block takes precedence over all rules, persists across policy changes, and "
-		   "also terminates active flows. A block of a VM's own address stops that address "
-		   "at the VM's vport; `quarantine` isolates a VM with all its addresses. "
-		   "Addresses in `management` of dfwd's configuration still reach vports. `block "
-		   "list` lists the blocked addresses. For fail2ban there is an action "
-		   "in /usr/share/dfw/fail2ban.\n"
-		   "A new block that covers an address of a vport on any host names the vport, and "
-		   "needs --force=covered-vport. Published lists often contain the private ranges: "
-		   "leave yours out with --except. `group add` describes the formats of --file.\n"
-		   "If hosts have vports of their own, a block that covers a host or a member of "
-		   "the cluster needs --force=lockout. The cluster's ports stay open even then.\n"
-		   "In a cluster the command blocks on all hosts, as `group add` does. Other hosts "
-		   "accept blocks only from an operator host, so that an intruder on one host "
-		   "cannot block addresses for all. Any other host blocks for its own vports and "
-		   "says so. With --everywhere it names the hosts that refuse, and exits with 4.\n"
-		   "Each invocation takes a few milliseconds. To block hundreds of addresses a "
-		   "second, write them to one `block --follow`.",
+	.details = "A block overrides all rules and ends open flows. Only dfwd's `management` "
+		   "addresses and the cluster's own ports are exempt. Published lists often "
+		   "contain the private ranges, so leave yours out:\n"
+		   "  dfwctl block --file drop.txt --except 10.0.0.0/8\n"
+		   "An operator host blocks on all hosts, and any other only for its own vports. "
+		   "To block hundreds of addresses a second, write them to one `block --follow`.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "group-add",
 	.run = run_group_change,

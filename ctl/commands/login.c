@@ -121,12 +121,8 @@ static enum exit_status run_logout(const struct invocation *call)
 const struct command login_command = {
 	.name = "login",
 	.help = "log in to a --server by OpenID Connect",
-	.details =
-		"It prints a URL of the server's OpenID provider and a code, and waits until you "
-		"have confirmed the code in a browser on any machine. Later commands for that "
-		"server use the session, unless they have a token or a client certificate. The "
-		"session lasts 12 hours, and is kept in $XDG_STATE_HOME/dfw or "
-		"~/.local/state/dfw.",
+	.details = "Prints a URL and a code to confirm in any browser. The session lasts 12 hours, "
+		   "and is kept in $XDG_STATE_HOME/dfw or ~/.local/state/dfw.",
 	.signature = signature_of_saved_session,
 	.anywhere = true,
 	.run = run_login,

@@ -582,8 +582,7 @@ static const struct option_spec stage_promote_options[] = {WRITE_OPTIONS, BASE_O
 static const struct option_spec policy_confirm_options[] = {WAIT_OPTION, BASE_OPTION};
 static const struct option_spec policy_new_options[] = {
 	WRITE_OPTIONS, BASE_OPTION, POLICY_FORCE_OPTION, DRY_RUN_OPTION,
-	TEXT_OPTION("--reclaim", "TIER", "delete the tenant's part of this tier; can be repeated",
-		    .repeats = true)};
+	TEXT_OPTION("--reclaim", "TIER", "delete the tenant's part of this tier", .repeats = true)};
 static const struct option_spec policy_check_options[] = {FORCE_OPTION(CHECK_EMPTY_POLICY, 0)};
 
 static const struct option_spec policy_show_options[] = {
@@ -602,10 +601,7 @@ const struct command policy_check_command = {
 	.name = "policy check",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_check_options),
-	.details = "Needs neither dfwd nor privileges. Errors are printed on stderr as "
-		   "file:line:column: followed by the error and how to correct it. Notes point "
-		   "out text that is valid but probably unintended. `policy apply` also notes "
-		   "tags and names that no vport has.",
+	.details = "Needs neither dfwd nor privileges.",
 	.operation = "policy-check",
 	.run = run_policy_check,
 };
@@ -615,17 +611,10 @@ const struct command policy_apply_command = {
 	.argument = POLICY_FILE,
 	OPTIONS(policy_new_options),
 	.help = "activate a policy",
-	.details =
-		"The file and all that it includes are checked here, then sent to dfwd, which "
-		"activates them as a new generation. Every packet sees either the old policy or "
-		"the new one. If there is an error, nothing is changed. Applying identical files "
-		"does not create a new generation.\n"
-		"A file is refused if it would undo what `rule add`, `policy edit`, the API or the "
-		"console have changed since the last file.\n"
-		"The file replaces only your own part of the policy. A tier that an editor has "
-		"changed keeps its content: see PARTS in dfw-policy(5).\n"
-		"In a cluster run the command on any operator host: it is forwarded to the writer. "
-		"All hosts prepare the new generation first, and then activate it together.",
+	.details = "The file and its includes become a new generation, atomically and on all "
+		   "hosts. It replaces only your own part, see PARTS in dfw-policy(5). A file is "
+		   "refused if it would undo what `rule add`, `policy edit`, the API or the "
+		   "console have changed since the last one.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-apply",
 	.run = run_policy_apply,
@@ -637,8 +626,7 @@ const struct command policy_show_command = {
 		"an earlier generation, as `policy history` lists them (default: the active one)"),
 	OPTIONS(policy_show_options),
 	.help = "the active policy, or an earlier one",
-	.details = "Prints the text as it was applied. A policy in several files is printed with "
-		   "all includes resolved. The output can be applied again.",
+	.details = "The output has all includes resolved, and can be applied again.",
 	.operation = "policy-show",
 	.run = run_policy_show,
 };
@@ -647,11 +635,8 @@ const struct command policy_stage_command = {
 	.name = "policy stage",
 	.argument = POLICY_FILE,
 	OPTIONS(policy_check_options),
-	.details = "The staged policy is not enforced. The kernel checks each packet that may "
-		   "begin a flow against both policies, even after a restart. `stage report` shows "
-		   "the differences, `stage promote` activates the policy, and `stage discard` "
-		   "removes it. There is no overhead while no policy is staged. In a cluster, an "
-		   "operator host stages the policy on all live hosts.",
+	.details = "The kernel checks each new flow against both policies, on all live hosts, but "
+		   "enforces only the active one.",
 	.operation = "policy-stage",
 	.run = run_policy_stage,
 };
@@ -668,8 +653,7 @@ const struct command stage_promote_command = {
 	.name = "stage promote",
 	OPTIONS(stage_promote_options),
 	.help = "activate the staged policy",
-	.details = "The tenants' parts stay as they are. If an operator has changed the policy "
-		   "since it was staged, nothing is changed: stage it again.",
+	.details = "If an operator has changed the policy meanwhile, stage it again.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "stage-promote",
 	.run = run_policy_change,
@@ -677,8 +661,6 @@ const struct command stage_promote_command = {
 
 const struct command stage_discard_command = {
 	.name = "stage discard",
-	.details = "In a cluster, it is discarded on all hosts. It is not an error if no policy "
-		   "was staged.",
 	.operation = "stage-discard",
 	.run = run_stage_discard,
 };
@@ -687,8 +669,7 @@ const struct command policy_confirm_command = {
 	.name = "policy confirm",
 	OPTIONS(policy_confirm_options),
 	.help = "keep the policy that was applied with --confirm",
-	.details = "The policy becomes a new generation, which is not rolled back. To confirm "
-		   "another user's change, name its generation with --base.",
+	.details = "To confirm another user's change, name its generation with --base.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-confirm",
 	.run = run_policy_change,
@@ -699,12 +680,6 @@ const struct command policy_history_command = {
 	.argument = GENERATION_ARGUMENT(
 		"show this generation and its changes (default: list all generations)"),
 	OPTIONS(policy_history_options),
-	.details =
-		"The newest comes first; * marks the active one. A confirmation is a generation of "
-		"its own, and shares a row with the change that it confirms, as in \"6-7\". With "
-		"GENERATION, its changes "
-		"are shown as by `policy diff`. `policy show GENERATION` prints its text, which "
-		"can be applied again.",
 	.operation = "policy-history",
 	.run = run_policy_history,
 };
@@ -714,14 +689,9 @@ const struct command policy_rollback_command = {
 	.argument = GENERATION_ARGUMENT("the generation to return to (default: the previous one)"),
 	OPTIONS(policy_rollback_options),
 	.help = "activate the policy of an earlier generation",
-	.details =
-		"The earlier policy becomes a new generation: numbers never go backwards. "
-		"Generations with the same texts as the active one are skipped. A second rollback "
-		"goes one policy further back, unless the first was another user's. While a change "
-		"awaits confirmation, a rollback goes where its deadline would.\n"
-		"Only your own part of the policy goes back, so an operator's rollback undoes no "
-		"change of a tenant. Without GENERATION, it acts on the part that an operator has "
-		"changed last.",
+	.details = "The earlier policy becomes a new generation. A second rollback goes further "
+		   "back, unless the first was another user's. Only your own part goes back, so "
+		   "the changes of tenants stay.",
 	.if_open = IF_OPEN_WARNS,
 	.operation = "policy-rollback",
 	.run = run_policy_change,
@@ -738,20 +708,16 @@ static const struct option_spec policy_suggest_options[] = {
 	TEXT_OPTION("--from", "SENDER", "only add a rule for a flow from this vport or address"),
 	TEXT_OPTION("--to", "RECEIVER", "the receiver of that flow"),
 	TEXT_OPTION("--service", "SERVICE", "its protocol and port, such as 'tcp 443'"),
-	TEXT_OPTION("--disable", "RULE", "leave this suggested rule out; can be repeated",
+	TEXT_OPTION("--disable", "RULE", "leave this suggested rule out", .repeats = true),
+	TEXT_OPTION("--enable", "RULE", "include this rule despite weak evidence or a denial",
 		    .repeats = true),
-	TEXT_OPTION("--enable", "RULE",
-		    "include this rule despite weak evidence or a denial; can be repeated",
-		    .repeats = true),
-	TEXT_OPTION("--dismiss", "RULE",
-		    "assert that this missing rule's traffic stays denied; can be repeated",
+	TEXT_OPTION("--dismiss", "RULE", "assert that this missing rule's traffic stays denied",
 		    .repeats = true),
 	{.name = "--apply", .help = "apply the missing rules or the pruning, if the proof holds"},
 	WRITE_OPTIONS,
 	FORCE_OPTION(0, CHECK_LOST_DENIAL | CHECK_VOID_DENIAL),
-	TEXT_OPTION("--not-scanner", "SOURCE",
-		    "this vport or address is not a scanner; can be repeated", .key = "trust",
-		    .repeats = true),
+	TEXT_OPTION("--not-scanner", "SOURCE", "this vport or address is not a scanner",
+		    .key = "trust", .repeats = true),
 	{.name = "--ring-fence", .help = "allow all ports within each application, by one rule"},
 	DURATION_OPTION("--for", "DURATION", "first wait this long to record more traffic"),
 	{.name = "--from-flows", .help = "has no effect", .rare = true},
@@ -760,39 +726,14 @@ static const struct option_spec policy_suggest_options[] = {
 const struct command policy_suggest_command = {
 	.name = "policy suggest",
 	OPTIONS(policy_suggest_options),
-	.details =
-		"Reads the flow log of all hosts (see `flow history`) and prints rules that allow "
-		"the answered traffic. Vports are grouped by the tags that explain their traffic, "
-		"such as application, environment and role, then by their names, and by the "
-		"traffic itself where neither helps. Outside addresses become named groups. "
-		"The rules provide for multicast, DHCP, shared addresses and dynamic ports. A "
-		"comment above each rule says how many of the pairs that it opens were seen. All "
-		"other traffic is dropped, so run `policy stage` before `policy apply`.\n"
-		"Port scans and unanswered probes get no rule. Comments list them, the vports with "
-		"missing or odd tags, and the gaps of the flow log; a log of less than a week "
-		"counts as a gap, unless --since is given. A rule is commented out if only a host "
-		"without its vports reports the traffic, or if it is for unanswered UDP, unless at "
-		"least three vports send that to the same vport or the service never answers.\n"
-		"The result is a whole policy. It keeps the groups, services and profiles of the "
-		"active one, and all rules up to the last that drops, rejects or limits traffic. "
-		"The suggested rules come after these and after the tiers of dfw-follow, so they "
-		"never open what a rule denies. They replace the remaining rules. `default allow` "
-		"becomes `default drop`, so a VM that fits no group is closed.\n"
-		"With --only, --tag or --addr the rules apply to those vports alone, and no rule "
-		"is removed. If the default was to allow, a last tier keeps the other existing "
-		"groups open.\n"
-		"If the policy already drops unknown traffic of the selection, as for a new "
-		"application, or with --missing, only the missing rules are added. Each goes "
-		"before "
-		"whatever denies its traffic, at both ends. A comment at the end lists the blocked "
-		"traffic, a rule for each pair of groups and service, and the proof that the "
-		"chosen "
-		"flows pass and that no assertion breaks. Traffic that monitor mode lets pass is "
-		"chosen by default, and denied traffic only by --enable. One exception is printed "
-		"for review, but never with --missing or --apply: a front end that calls other "
-		"applications on a port gets a rule to call the selection there, too, while that "
-		"is "
-		"in monitor mode. RULE and SOURCE may be patterns, such as 'proxy-to-*'.",
+	.details = "Prints a whole policy that allows the answered traffic in the flow log, and "
+		   "drops the rest. Scans get no rule, and one with weak evidence is commented "
+		   "out. The active policy's definitions stay, and so do its rules up to the last "
+		   "that denies or limits traffic.\n"
+		   "With --only, --tag or --addr, the rules apply to those vports alone, and none "
+		   "is removed. If these are segmented already, only missing rules are added: by "
+		   "default for what monitor mode lets pass, and with --enable for denied traffic. "
+		   "RULE and SOURCE may be patterns.",
 	.operation = "policy-suggest",
 	.run = run_policy_suggest,
 };

@@ -91,7 +91,7 @@ enum exit_status print_past_traffic(const struct invocation *call, const struct 
 	SINCE_OPTION, BEFORE_OPTION,                                                               \
 	TEXT_OPTION("--by", "HOW", by_help, .key = "sum_by"),                                      \
 	TEXT_OPTION("--only", "NAME",                                                              \
-		    "only the traffic of this vport, or of this value of the tag; may repeat",     \
+		    "only the traffic of this vport, or of this value of the tag",     \
 		    .key = "ends", .repeats = true, .completion = COMPLETE_VPORT)
 /* clang-format on */
 

@@ -402,27 +402,12 @@ const struct command policy_diff_command = {
 	.more = POLICY_SIDE("B"),
 	OPTIONS(policy_diff_options),
 	.help = "which packets, and which active flows, another policy decides differently",
-	.details =
-		"A and B are each a file, the number of a generation, or \"active\" for the active "
-		"policy. The command compares verdicts, so a difference in wording is not a "
-		"change. It covers the vports of all hosts, and group members added at run time.\n"
-		"If only one policy is given, A is the active one. Without any, the command lists "
-		"the drift: the statements that were edited since a file was last applied.\n"
-		"A stopped VM counts as running. Changes that exist only while its addresses are "
-		"ambiguous follow, with the words \"while VMs are stopped\".\n"
-		"When A is \"active\", all hosts are asked for active flows, and those that would "
-		"end are listed with the rule that allows them and the one that would not.\n"
-		"The flow log is replayed, too: traffic that A allows and B would have blocked is "
-		"listed with its last time. Each row of the log is evaluated as one packet, "
-		"against the current vports, at its first and last timestamps. Gaps in the log are "
-		"reported, including a flow log of less than a week.\n"
-		"A vport in monitor mode is judged as if it enforced B, so traffic that both "
-		"policies deny is listed too. Rows that look like the data connections of a helper "
-		"in B are counted separately.\n"
-		"Packets that stay allowed are listed if their `mirror` or `inspect` changes. "
-		"Logging and limits are not compared. Packets that SpoofGuard drops are left out. "
-		"Vports whose profile changes are named. So are the names that guard-dns lets a "
-		"vport ask for in only one of the policies.",
+	.details = "Compares verdicts and steering for the vports of all hosts, but not wording, "
+		   "logging or limits. With one policy, A is the active one. Without any, the "
+		   "command lists the statements that were edited since a file was last applied.\n"
+		   "If A is active, it also lists the open flows that would end, and the recorded "
+		   "traffic that B would block. Stopped VMs count as running, and those in monitor "
+		   "mode as enforcing B.",
 	.operation = "policy-diff",
 	.run = run_policy_diff,
 };
@@ -577,17 +562,10 @@ const struct command vport_readiness_command = {
 	OPTIONS(readiness_options),
 	.help = "which applications can leave monitor mode",
 	.details =
-		"Groups the vports in monitor mode as `policy suggest` does, and judges their "
-		"active flows, flow log and drops by the active policy and their present settings. "
-		"An application is \"not ready\" if a rule or a guard would drop some of that "
-		"traffic, or if the other end denies some that no operator has dismissed, see "
-		"`policy suggest`. \"check\": it would drop multicast that no vport accepts, has "
-		"reached a limit, or has had invalid packets in the last hour. \"unknown\": a "
-		"host, "
-		"one of its logs or some rows are missing, or a VM has just migrated. \"start "
-		"unseen\": it is a cluster, or has connections that are older than its vports, and "
-		"has never been seen to start, which may need ports that the flow log lacks. "
-		"Otherwise it is \"ready\".",
+		"Judges the flows, flow log and drops of each application by the active policy. It "
+		"is \"not ready\" if some of that traffic would be dropped, and \"check\" after "
+		"unwanted multicast, invalid packets or a limit. \"unknown\" means that records "
+		"are missing, and \"start unseen\" that it may need further ports when it starts.",
 	.operation = "vport-readiness",
 	.print = print_readiness_stub,
 };
@@ -660,33 +638,9 @@ const struct command policy_lint_command = {
 		 .check = check_policy,
 		 .completion = COMPLETE_FILE,
 		 .optional = true},
-	.details =
-		"Each rule is checked against the packets that reach it on any vport of any host, "
-		"at all times from now on. never: no packet matches it, or it has ended. shadowed: "
-		"earlier rules match all of its packets. redundant: later rules or the default "
-		"give the same verdict; each rule is checked separately, so run the command again "
-		"after you remove one. conflict: it is partly shadowed by a rule with a different "
-		"action or without its `mirror` or `inspect`, and neither is a subset of the "
-		"other. wide: it allows inbound traffic "
-		"from any address to any service, or it allows all but some vports, which includes "
-		"the whole internet. empty: a group without address or vport. nameless: it has "
-		"server-name for a protocol that begins with no hello, such as SMTP. dns: "
-		"guard-dns refuses every query of a vport, the rule lets DNS over TLS or HTTPS "
-		"evade that guard, or its only effect is to permit queries for its names. "
-		"resolver: it has host names, but no rule names a resolver for a vport.\n"
-		"tenant: a rule or a tier rests on a tag, a label, a name or a DNS answer that a "
-		"tenant of Proxmox VE or Kubernetes controls. no-address: a drop or reject rule "
-		"selects a peer that has no known address; each such vport is named once. bypass: "
-		"a later rule allows, uninspected, the traffic of an `inspect` rule to addresses "
-		"that a VM's vport does not list. multicast: it allows a protocol such as OSPF, "
-		"VRRP, PTP or mDNS, but no rule allows that protocol's multicast addresses. "
-		"nat: its ends lie on both sides of a host's NAT, as Docker's containers on two "
-		"hosts do, where no tag or name identifies the peer.\n"
-		"Blocks and quarantines are left out. A rule with `applied-to`, `to 0.0.0.0/0, "
-		"::/0` and no service counts as its vports' default, and is not called redundant, "
-		"conflict or wide. "
-		"A stopped VM counts as running, but a rule is not called never, shadowed or "
-		"redundant if it matters while that VM's addresses are ambiguous.",
+	.details = "Each rule is checked against the packets that reach it on any vport, from now "
+		   "on; see FINDINGS in dfwctl-policy(8). Blocks and quarantines are left out, and "
+		   "stopped VMs count as running.",
 	.operation = "policy-lint",
 	.run = run_policy_lint,
 };
@@ -757,12 +711,8 @@ RESULT_PRINTER(stage_report, print_stage_report);
 const struct command stage_report_command = {
 	.name = "stage report",
 	.help = "packets that the staged policy decides differently",
-	.details =
-		"Lists each peer and service about which the two policies disagreed. A pair of "
-		"rules has up to 256 such rows on a vport, and then one row for all others. A name "
-		"that guard-dns refuses in only one of the policies stands in place of the peer. "
-		"Also lists the active flows of all hosts that would end, as `policy apply "
-		"--dry-run` does.",
+	.details = "Also lists the open flows that would end. A pair of rules has up to 256 rows "
+		   "on a vport.",
 	.operation = "stage-report",
 	.print = print_stage_report_stub,
 };

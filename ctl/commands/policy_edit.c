@@ -237,14 +237,11 @@ const struct command rule_add_command = {
 		     .help = "a rule as in dfw-policy(5), such as: allow in to web service ssh",
 		     .repeats = true},
 	OPTIONS(rule_add_options),
-	.details = "The rule goes to the end of the last tier, unless an option gives its "
-		   "position. The first rule that matches decides. Ports may be given as in ufw, "
-		   "for all vports: allow 22/tcp, deny out 25. A rule without NAME: is named "
-		   "rule-N. If the tier has the same rule already, nothing changes. If there is no "
-		   "policy, one is created that drops all other traffic.\n"
-		   "The changed text becomes a new generation, with all its comments and its "
-		   "layout. The file from which the policy was once applied does not change, and "
-		   "is refused until it has the rule, too. Concurrent changes are all kept.",
+	.details = "Ports may be given as in ufw, for all vports:\n"
+		   "  dfwctl rule add allow 22/tcp\n"
+		   "A rule without a name is called rule-N. If there is no policy, one is created "
+		   "that drops all other traffic. Your policy file does not change, and is refused "
+		   "until it has the rule, too.",
 	.operation = "rule-add",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_rule_change,
@@ -256,8 +253,6 @@ const struct command rule_del_command = {
 		     .help = "NAME or TIER/NAME, as `rules` shows it, or the words of `rule add`",
 		     .repeats = true},
 	OPTIONS(rule_del_options),
-	.details = "A comment at the end of the rule's line is deleted with it. All other text is "
-		   "preserved.",
 	.operation = "rule-del",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_rule_change,
@@ -271,10 +266,8 @@ const struct command policy_edit_command = {
 		     .optional = true},
 	OPTIONS(policy_edit_options),
 	.help = "change the active policy in an editor",
-	.details =
-		"Opens a copy of the active text in $VISUAL, $EDITOR or vi, and applies it. After "
-		"an error it offers to edit again. If somebody else has changed the same part "
-		"meanwhile, nothing is applied. A copy that was not applied is kept.",
+	.details = "Opens $VISUAL, $EDITOR or vi, and applies the result, unless somebody else has "
+		   "changed the same part meanwhile. A copy that was not applied is kept.",
 	.operation = "policy-edit",
 	.if_open = IF_OPEN_WARNS,
 	.run = run_policy_edit,

@@ -65,11 +65,9 @@ const struct command policy_test_command = {
 		 .completion = COMPLETE_FILE,
 		 .optional = true},
 	OPTIONS(policy_test_options),
-	.details = "An assertion holds, is broken, or is unproven for a reason that is printed. "
-		   "Exits with 1 if one is broken, describes no packet, or cannot be "
-		   "checked; see ASSERTIONS in dfw-policy(5). With a file and --vports it needs "
-		   "neither dfwd nor privileges, and leaves out the parts of tenants and "
-		   "followers, and the members that groups get at run time.",
+	.details = "Exits with 1 if one is broken, empty or cannot be checked; see ASSERTIONS in "
+		   "dfw-policy(5). With a file and --vports, it leaves out the parts of tenants "
+		   "and followers, and run-time members.",
 	.operation = "policy-test",
 	.run = run_policy_test,
 };
@@ -211,10 +209,7 @@ const struct command policy_fmt_command = {
 		     .repeats = true},
 	OPTIONS(policy_fmt_options),
 	.help = "give policy files the standard layout",
-	.details = "Rewrites the files, and names those that have changed. Each statement and rule "
-		   "begins a line, tabs indent, and one space separates words. Comments, line "
-		   "breaks and single empty lines stay. Includes are not followed. Needs neither "
-		   "dfwd nor privileges.",
+	.details = "Rewrites the files, but not their includes. Comments and line breaks stay.",
 	.signature = signature_of_formatted_files,
 	.anywhere = true,
 	.run = run_policy_fmt,

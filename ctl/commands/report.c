@@ -75,7 +75,7 @@ static enum exit_status run_report(const struct invocation *call)
 static const struct option_spec report_options[] = {
 	TEXT_OPTION("--by", "TAG", "the tag whose values are the zones (app); KEY,KEY; or vport",
 		    .key = "sum_by"),
-	TEXT_OPTION("--only", "ZONE", "only this zone, and all other vports as one; may repeat",
+	TEXT_OPTION("--only", "ZONE", "only this zone, and all other vports as one",
 		    .repeats = true),
 	SINCE_OPTION,
 	VALUE_OPTION("--output", "FILE", check_file, "write the page to this file", .letter = 'o',
@@ -91,17 +91,10 @@ const struct command report_command = {
 		     .completion = COMPLETE_FILE,
 		     .optional = true},
 	OPTIONS(report_options),
-	.details = "Writes one self-contained HTML page to the standard output, or on a terminal "
-		   "to " USUAL_FILE
-		   ". Its matrix shows the services that the policy opens between the zones (the "
-		   "values of a tag, and the groups of outside addresses), their "
-		   "rules, and their use in the last 30 days. A cell is closed only if that is "
-		   "proved, as for `assert drop`; see ASSERTIONS in dfw-policy(5).\n"
-		   "The page also lists the assertions, the VMs that are unprotected, only "
-		   "monitored or without an address, the unused rules, the changes, and the "
-		   "missing hosts. A tenant gets only its own part. With a file it also lists the "
-		   "cells that differ from those of the active policy. With a file and --vports it "
-		   "needs neither dfwd nor privileges, and leaves out traffic and changes.",
+	.details = "Writes one HTML page to the standard output, or on a terminal to " USUAL_FILE
+		   ". Its matrix shows the services that are open between zones, and their use. A "
+		   "cell is closed only if that is proved, as for `assert drop`. The page also "
+		   "lists assertions, unprotected VMs, unused rules and changes.",
 	.operation = "report",
 	.run = run_report,
 };

@@ -112,15 +112,8 @@ const struct command rules_command = {
 		     .completion = COMPLETE_VPORT,
 		     .optional = true},
 	OPTIONS(rules_options),
-	.details =
-		"Rules are listed in the order of evaluation, the default last. Hits of previous "
-		"generations of the same rule and action are included. A temporary rule is "
-		"followed by its remaining time. A rule that is only about the addresses of other "
-		"machines is left out until it has a hit. A vport without a policy has no rules. "
-		"For a vport of another host, that host is asked.\n"
-		"Without VPORT each rule of the policy is shown once, with its hits on all vports, "
-		"in a cluster those of all hosts. VPORTS 0 means that no vport has the rule. These "
-		"hits are kept when vports are deleted or migrated, and across a reboot.",
+	.details = "Without VPORT, each rule is shown once with its hits on all hosts. These "
+		   "outlast reboots, migrations and deleted vports.",
 	.operation = "rules",
 	.run = run_rules,
 };

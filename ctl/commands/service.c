@@ -7,7 +7,6 @@ const struct command service_list_command = {
 	.argument = {.name = "WORD",
 		     .help = "only services whose name or ports contain the word (all)",
 		     .optional = true},
-	.details = "Needs neither dfwd nor privileges. A policy may define others, and hide these.",
 	.operation = "service-list",
 	.print = print_columns,
 };

@@ -24,11 +24,8 @@ const struct command shutdown_command = {
 	.name = "shutdown",
 	OPTIONS(shutdown_options),
 	.help = "end dfwd; enforcement continues",
-	.details = "Returns when dfwd has exited. With --detach everything is removed from the "
-		   "kernel: flows are lost, and nothing is filtered any more. Since Linux 6.6 that "
-		   "takes about 30 ms a device, because the kernel removes one link at a time. "
-		   "dfwctl waits until dfwd has finished. If dfwd does not run, `dfwd --detach` "
-		   "ends the enforcement.",
+	.details = "--detach loses all flows, and takes about 30 ms a device. If dfwd does not "
+		   "run, use `dfwd --detach`.",
 	.operation = "shutdown",
 	.print = print_shutdown_stub,
 };

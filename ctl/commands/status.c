@@ -394,16 +394,10 @@ const struct command status_command = {
 	.name = "status",
 	OPTIONS(status_options),
 	.help = "whether dfwd is running, and which policy is active",
-	.details = "The exit status is 1 if any host or the cluster has an error of PROBLEMS, such "
-		   "as an open vport, drift, or a daemon that is dead or does not answer. It is 3 "
-		   "if dfwd is not running or does not answer within 6 s. If dfwd is not running, "
-		   "open vports are still listed. Warnings do not change the exit status. --local "
-		   "and --wait leave out the other hosts.\n"
-		   "Each host checks its own kernel within a time budget. On a host with thousands "
-		   "of vports the result may be some seconds old, and drift may show only in a "
-		   "later call; --drift and `doctor` wait for a complete comparison.\n"
-		   "With --wait the command waits until dfwd is ready, and the exit status reports "
-		   "only that: 0, or after a timeout 3 (not running) or 1 (not ready).",
+	.details = "Exits with 1 if any host has an error of PROBLEMS, and with 3 if dfwd does not "
+		   "answer within 6 seconds. With thousands of vports the result may be seconds "
+		   "old; --drift waits for a complete comparison. With --wait, the exit status "
+		   "says only whether this host's dfwd is ready.",
 	.operation = "status",
 	.run = run_status,
 };

@@ -40,26 +40,20 @@ const struct command token_add_command = {
 	.name = "token add",
 	.argument = {.name = "NAME", .help = "the user, a program, or a team", .check = check_utf8},
 	OPTIONS(token_options),
-	.details = "Prints the token, which is valid on all hosts. dfw stores only its hash. A "
-		   "name may have several tokens.\n"
-		   "A viewer can read everything except tokens and packet contents. An operator "
-		   "can call every operation. A proxy only names users that have --sso.\n"
-		   "With --oidc-group, the members of that group get the role when they log in by "
-		   "OpenID Connect, see dfw-api(8). A member of several groups gets the highest "
-		   "role, and as an editor the tiers and networks of all of them.\n"
-		   "An editor changes the rules of the named tiers, and of the tiers that are "
-		   "confined to the named networks. An editor sees only these tiers, the vports "
-		   "that they are confined to, and the vports in these networks. Groups, services "
-		   "and keys of tags whose names begin with \"TIER-\" are the editor's, unless the "
-		   "rest of the policy uses them. Every editor may use the groups and services "
-		   "that begin with \"shared-\".",
+	.details = "Prints the token, which is valid on all hosts. A viewer can read everything "
+		   "except tokens and packet contents, and an operator can do everything. A proxy "
+		   "only names users that have --sso. A member of several OpenID groups gets the "
+		   "highest role.\n"
+		   "An editor changes the named tiers, and those confined to the named networks, "
+		   "and sees only these and their vports. It owns the groups, services and tags "
+		   "named TIER-..., unless the rest of the policy uses them, and may use the "
+		   "groups and services named shared-....",
 	.operation = "token-add",
 	.print = print_new_token_stub,
 };
 
 const struct command token_list_command = {
 	.name = "token list",
-	.details = "Tokens that are expired or void are listed until the next one is added.",
 	.operation = "token-list",
 	.print = print_columns,
 };
@@ -79,8 +73,7 @@ const struct command token_revoke_command = {
 	.argument = {.name = "NAME|ID",
 		     .help = "a user, for all of their tokens; or one token",
 		     .check = check_utf8},
-	.details = "Waits until all hosts reject the token, and lists any that still accept it. "
-		   "These receive the revocation through the cluster log.",
+	.details = "Waits until all hosts reject the token, and lists any that still accept it.",
 	.operation = "token-revoke",
 	.print = print_revoked_stub,
 };
@@ -100,8 +93,6 @@ const struct command token_resume_command = {
 	.argument = {.name = "NAME|ID",
 		     .help = "a user, for all of their tokens; or one token",
 		     .check = check_utf8},
-	.details = "A restore suspends the backup's tokens if nothing tells which of them were "
-		   "revoked later. Run this on the restored host for those that were not.",
 	.operation = "token-resume",
 	.print = print_resumed_stub,
 };

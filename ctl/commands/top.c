@@ -409,12 +409,8 @@ const struct command top_command = {
 	.name = "top",
 	OPTIONS(top_options),
 	.help = "vports, flows, rules and drops by their rates, live",
-	.details = "Reads the kernel's maps, and needs no dfwd. In a cluster it shows all hosts, "
-		   "and the key h switches to this host and back. The options that select flows "
-		   "apply to the view of flows, and begin with it. Truncated text ends with ~. The "
-		   "last line names hosts that do not answer. Keys: 1 to 4 choose the view, < and "
-		   "> (or left and right) the column to sort by, r reverses the order, / filters "
-		   "by text and Escape ends that, p pauses, arrows and pages scroll, q quits.",
+	.details = "The keys 1 to 4 choose the view, < and > the sort column, and h between this "
+		   "host and all. r reverses the order, / filters, p pauses and q quits.",
 	.anywhere = true,
 	.run = run_top,
 };

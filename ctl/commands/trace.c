@@ -254,14 +254,10 @@ const struct command trace_command = {
 		     .optional = true,
 		     .repeats = true},
 	OPTIONS(trace_options),
-	.details =
-		"Runs the active programs on the current state. Nothing changes: no flow begins "
-		"and nothing is counted. If the other end is a vport too, its host traces the "
-		"packet as well.\n"
-		"With --policy, an end may also be a prefix, or a selector such as \"group web\" "
-		"or \"tag env=prod\". All such packets are judged at all times, as for an "
-		"assertion. The command prints one that is allowed and one that is denied, if they "
-		"exist; with -j, as `policy test` does for `assert drop` and `assert allow`.",
+	.details = "Runs the active programs at both ends, and changes nothing:\n"
+		   "  dfwctl trace --from web1 --to db1 postgresql\n"
+		   "With --policy, an end may be a prefix or a selector. The command then judges "
+		   "all such packets, and prints one that is allowed and one that is denied.",
 	.operation = "trace",
 	.run = run_trace,
 };

@@ -127,10 +127,8 @@ const struct command watch_command = {
 	.name = "watch",
 	OPTIONS(watch_options),
 	.help = "stream events until interrupted",
-	.details = "Without --flows, --verdicts and --drops all events are shown, among them "
-		   "learned addresses and those of dfwd itself. If dfwd stops, watch waits for it "
-		   "to restart. The events of other hosts come once a second, at most 4096 of each "
-		   "host; watch counts the others on stderr.",
+	.details = "By default, all EVENTS of dfwd(8) are shown, with times in UTC. Each other "
+		   "host sends at most 4096 a second.",
 	.operation = "watch",
 	.run = run_watch,
 };

@@ -320,6 +320,6 @@ const struct operation operation_watch = {
 	.name = "watch",
 	.help = "events as they come",
 	.signature = signature_of_watch,
-	.returns = "One object a line, see EVENTS:",
+	.returns = "One object a line, see EVENTS in dfwd(8):",
 	.run = stub_watch,
 };

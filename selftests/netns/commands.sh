@@ -514,12 +514,14 @@ valid() {
 }
 it "each answer is valid by the schema, and has only the fields that it describes" valid
 described() {
-    local name
-    for name in $("$DFWCTL" --man | awk '/^.SS "dfwctl/ { gsub(/"/, ""); name = $3 }
-        /^.SS "?dfwctl/ && $4 ~ /^[a-z]+$/ { name = name "-" $4 } /^.BR .-j :/ { print name }'); do
-        grep -q "#/.defs/${OPERATION[$name]:-$name}\"" schema ||
+    local name without_json="top|version|help|api-stop|cluster-(invite|request)"
+    without_json+="|feed-(add|update|del)"
+    for name in "${!KNOWN[@]}"; do
+        name=${name/ /-}
+        [[ $name =~ ^($without_json)$ ]] ||
+            grep -q "#/.defs/${OPERATION[$name]:-$name}\"" schema ||
             because "$FAIL_REASON the schema lacks '$name';"
     done
     [[ $name && ! $FAIL_REASON ]]
 }
-it "the schema has each command whose JSON the man page describes" described
+it "the schema has each command that prints JSON" described

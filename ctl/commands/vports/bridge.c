@@ -97,13 +97,10 @@ const struct command bridge_guard_command = {
 	.name = "bridge guard",
 	.argument = BRIDGE_ARGUMENT,
 	OPTIONS(bridge_options),
-	.details = "The bridge forwards no frame from or to a bridge port until a vport filters "
-		   "it. BR is a Linux bridge, or a bridge of Open vSwitch's kernel datapath. It "
-		   "need not exist yet. Uplinks, the host itself and the devices of --trust are "
-		   "trusted. Running the command again replaces the list of --trust.\n"
-		   "The command refuses a guard that would have no effect, or that would block a "
-		   "network card, bond, VLAN device or tunnel of the host. dfwctl-guard(8) "
-		   "describes what each guard guarantees while dfwd is not running.",
+	.details =
+		"The bridge forwards no frame of a port until a vport filters it, except for "
+		"uplinks and the devices of --trust. Running the command again replaces that list. "
+		"It refuses a guard that would block a network card, bond, VLAN device or tunnel.",
 	.operation = "bridge-guard",
 	.run = run_guard,
 };

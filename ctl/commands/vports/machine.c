@@ -152,17 +152,10 @@ const struct command machine_add_command = {
 	.name = "machine add",
 	.argument = MACHINE_ARGUMENT,
 	OPTIONS(add_options),
-	.details =
-		"A machine outside is one that no host of dfw filters, such as a storage array, or "
-		"a VM on another hypervisor. Its record gives its addresses tags, on all hosts. "
-		"Rules select it by these, and `same` and `different` compare them. Traces, the "
-		"flow history and the report call it \"machine/NAME\".\n"
-		"Only its peers' ends are filtered. Nothing stops it from reaching another machine "
-		"outside, or from forging an address.\n"
-		"An address of a vport is refused. If a vport is given the address later, or "
-		"leases it by DHCP, the vport has it, and `status` reports the machine. A VM "
-		"cannot learn the address merely by using it.\n"
-		"In a cluster, the command needs an operator host.",
+	.details = "Rules then select the machine, such as a storage array, by its tags. Only its "
+		   "peers are filtered, so it can forge addresses and reach other such machines. A "
+		   "vport that is given or leases its address takes it over. In a cluster, run "
+		   "this on an operator host.",
 	.operation = "machine-add",
 	.run = run_machine_edit,
 };
@@ -192,8 +185,6 @@ const struct command machine_del_command = {
 	.name = "machine del",
 	.argument = MACHINE_ARGUMENT,
 	OPTIONS(del_options),
-	.details = "Its addresses lose its tags, so rules by these tags neither allow nor deny "
-		   "them any more.",
 	.operation = "machine-del",
 	.print = print_outcome_stub,
 };

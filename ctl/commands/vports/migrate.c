@@ -147,9 +147,7 @@ const struct command sync_status_command = {
 	.name = "sync status",
 	OPTIONS(host_options),
 	.help = "show the replication state of this host's flows",
-	.details = "READY is \"safe\" when the vport could be paused for a migration to PEER now: "
-		   "copying the rest takes a few milliseconds. SHARE is the vport's share group, "
-		   "if PEER has another member of it.",
+	.details = "READY is \"safe\" when the VM could be paused now for a migration to PEER.",
 	.operation = "sync-status",
 	.print = print_host_stub,
 };
@@ -159,10 +157,8 @@ const struct command migrate_prepare_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(migrate_prepare_options),
 	.help = "start migrating a vport while its VM is running",
-	.details = "The destination creates the vport, and the flows are copied there. The new "
-		   "vport denies everything until it is activated. The command works on every host "
-		   "of the cluster. It fails if the destination still lacks the cluster's policy "
-		   "after 10 seconds.",
+	.details = "Run it on any host. The destination creates the vport and copies its flows, "
+		   "but denies everything until it is activated.",
 	.operation = "migrate-prepare",
 	.run = run_migrate_prepare,
 };
@@ -171,8 +167,7 @@ const struct command migrate_start_command = {
 	.name = "migrate start",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "hand the vport over, while its VM is paused",
-	.details = "From now on the source denies everything. It copies the last changes. Both "
-		   "hosts then compare the number and hash of their flows.",
+	.details = "The source denies everything from now on, and copies the last changes.",
 	.operation = "migrate-start",
 	.run = run_migrate_start,
 };
@@ -182,11 +177,9 @@ const struct command migrate_activate_command = {
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	OPTIONS(host_options),
 	.help = "activate the vport on this host, where its VM runs",
-	.details = "Not needed when the VM announces itself (RARP, gratuitous ARP, neighbour "
-		   "advertisement) or sends anything else: that activates it. If the vport was "
-		   "not prepared, its flows are pulled from the host that had it, or from a copy. "
-		   "If the vport has its device, it is active after 10 seconds at the latest, even "
-		   "if that host does not give it up. It then adopts the VM's connections.",
+	.details = "The VM's first frame does this, too. An unprepared vport fetches its flows "
+		   "from its previous host or a replica. After 10 seconds without them, it adopts "
+		   "the VM's connections.",
 	.operation = "migrate-activate",
 	.run = run_migrate_activate,
 };
@@ -195,8 +188,7 @@ const struct command migrate_rollback_command = {
 	.name = "migrate rollback",
 	.argument = VPORT_ARGUMENT("name of the vport"),
 	.help = "abort a migration, leaving the vport on its source host",
-	.details =
-		"Works after `migrate start` too, until the destination has activated the vport.",
+	.details = "This works until the destination has activated the vport.",
 	.operation = "migrate-rollback",
 	.run = run_migrate_rollback,
 };

@@ -45,17 +45,10 @@ const struct command quarantine_command = {
 	.name = "quarantine",
 	.argument = VM_ARGUMENT,
 	.help = "isolate a VM: drop its traffic, regardless of the policy",
-	.details =
-		"A quarantine applies to all addresses and both directions, and terminates active "
-		"flows. Only connections from `management` of dfwd's configuration pass, and the "
-		"frames that the vport's profile passes without a rule, such as ARP and DHCP.\n"
-		"The quarantine belongs to the VM, and only `unquarantine` ends it. It covers all "
-		"NICs, also later ones, and outlives the VM's vports and hosts. A VM that reuses "
-		"the "
-		"id is in quarantine, too. Each vport gets the tag dfw-quarantine, whose value "
-		"includes the reason. `status` lists the quarantines.\n"
-		"If the VM's host does not answer, an operator host records the change for it, and "
-		"the exit status is 4.",
+	.details = "Open flows end. Only connections from dfwd's `management` addresses pass, and "
+		   "what the profile passes without a rule, such as ARP and DHCP. The quarantine "
+		   "covers all NICs, follows the VM's id to new vports and hosts, and lasts until "
+		   "`unquarantine`.",
 	.if_open = IF_OPEN_WARNS,
 	OPTIONS(quarantine_options),
 	.operation = "quarantine",

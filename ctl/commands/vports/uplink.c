@@ -129,8 +129,6 @@ const struct command uplink_add_command = {
 	.argument = DEVICE_ARGUMENT("IF", "the device that connects to the physical network"),
 	OPTIONS(uplink_options),
 	.help = "drop denied frames and floods in the driver, by XDP",
-	.details = "The device need not exist yet. An uplink enforces only the policy of the "
-		   "vports: see UPLINKS. Guards trust it.",
 	.operation = "uplink-add",
 	.print = print_uplink_change_stub,
 };
@@ -139,8 +137,6 @@ const struct command uplink_set_command = {
 	.name = "uplink set",
 	.argument = DEVICE_ARGUMENT("IF", "the uplink"),
 	OPTIONS(uplink_options),
-	.details = "Options that are not given keep their values. If dfwd's configuration defines "
-		   "the uplink, change it there.",
 	.operation = "uplink-set",
 	.run = run_uplink_set,
 };
@@ -152,8 +148,7 @@ const struct command uplink_del_command = {
 	.argument = DEVICE_ARGUMENT("IF", "the uplink"),
 	OPTIONS(uplink_del_options),
 	.help = "leave all frames to the vports again",
-	.details = "Guards trust all uplinks. The command is refused if a guard would block the "
-		   "device afterwards: first add it to that guard's --trust.",
+	.details = "If a guard would then block the device, first add it to that guard's --trust.",
 	.operation = "uplink-del",
 	.print = print_deletion_stub,
 };

@@ -40,7 +40,6 @@ static const struct option_spec list_options[] = {
 const struct command vm_list_command = {
 	.name = "vm list",
 	OPTIONS(list_options),
-	.details = "Each line has what is in force on all NICs of a VM. `vport set` changes it.",
 	.operation = "vm-list",
 	.run = run_print_vms,
 };
@@ -71,10 +70,8 @@ RESULT_PRINTER(vm_show, print_sources);
 const struct command vm_show_command = {
 	.name = "vm show",
 	.argument = VM_ARGUMENT("the name or id of a VM, or one of its vports"),
-	.details = "A setting comes from an operator, or from the platform that dfw-follow "
-		   "reads. Where both have given one, the operator's is in force, and `status` "
-		   "warns if they differ. `vport set` hands a setting back to the platform: a "
-		   "tag by --tag -KEY, and any other by an empty value, as in --profile ''.",
+	.details = "An operator's setting overrides the platform's. To hand it back, give `vport "
+		   "set` an empty value, as in --profile '', or --tag -KEY.",
 	.operation = "vm-show",
 	.print = print_sources_stub,
 };
@@ -95,11 +92,9 @@ RESULT_PRINTER(vm_forget, print_forgotten);
 const struct command vm_forget_command = {
 	.name = "vm forget",
 	.argument = VM_ARGUMENT("the name or id of a VM, which need not exist any more"),
-	.details = "What an operator has set for a VM outlives its vports. A VM that "
-		   "returns with its id and one of its MACs gets it back. A new VM "
-		   "with the same id does not, and `status` says what it has missed. This "
-		   "command ends both, on all hosts. It changes no present vport, and ends no "
-		   "quarantine.",
+	.details = "An operator's settings outlive a VM's vports, and return with its id and one "
+		   "of its MACs. This command deletes them, but changes no present vport and ends "
+		   "no quarantine.",
 	.operation = "vm-forget",
 	.print = print_forgotten_stub,
 };

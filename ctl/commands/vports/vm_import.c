@@ -419,19 +419,15 @@ const struct command vm_import_command = {
 	.argument = FILE_ARGUMENT("CSV with a header, or JSON; -: the standard input"),
 	OPTIONS(import_options),
 	.help = "set the tags of many VMs, from an inventory",
-	.details =
-		"Each row names a VM, and sets its tags as an operator does. An empty cell or null "
-		"removes the operator's tag. Other tags, and VMs and machines that the file lacks, "
-		"stay as they are. If one row is refused, nothing is changed.\n"
-		"Without --tag and --list, each column is a tag of its name, except for these: "
-		"\"tags\" has whole tags, such as app=web,env=prod, and \"ip\", \"ips\" and "
-		"\"network\" describe a machine outside. With either option, only the named "
-		"columns count, and a note lists the others. The names of columns match regardless "
-		"of case, and '_' matches a space.\n"
-		"The cells of CSV are separated by commas, semicolons or tabs. JSON is an array of "
-		"objects, a sequence of objects, or all pages of an API with the rows in "
-		"\"results\", as from NetBox. A column such as role.slug leads into objects and "
-		"arrays. An address may have the length of its subnet, as in 10.0.0.5/24.",
+	.details = "Each row sets the tags of one VM, and an empty cell removes a tag. Everything "
+		   "else stays. If one row is refused, nothing is changed.\n"
+		   "  name,app,env\n"
+		   "  web1,shop,prod\n"
+		   "Without --tag and --list, each column is a tag, except that \"tags\" has whole "
+		   "tags such as app=web, and \"ip\", \"ips\" and \"network\" describe a machine "
+		   "outside. JSON is an array or sequence of objects, or an API's pages with "
+		   "\"results\", as from NetBox; a column such as role.slug leads into objects and "
+		   "arrays.",
 	.signature = signature_of_imported_assets,
 	.anywhere = true,
 	.run = run_vm_import,

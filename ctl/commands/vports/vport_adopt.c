@@ -195,11 +195,8 @@ const struct command vport_adopt_command = {
 	.name = "vport adopt",
 	OPTIONS(vport_adopt_options),
 	.help = "add vports for running VMs and containers that have none",
-	.details = "Asks libvirt, Proxmox VE and LXC, if they are installed. Names, tags and "
-		   "addresses come from the machine's configuration. A vport without an address "
-		   "learns it. On a terminal the command shows the vports "
-		   "and asks. Elsewhere, without --yes, it only prints them, as a file for `vport "
-		   "apply`. Existing connections are preserved, see `vport add --adopt`.",
+	.details = "Asks libvirt, Proxmox VE and LXC, and preserves open connections. Without a "
+		   "terminal or --yes, it only prints a file for `vport apply`.",
 	.signature = signature_of_adoption_result,
 	.if_open = IF_OPEN_FAILS,
 	.run = run_vport_adopt,

@@ -176,17 +176,12 @@ const struct command vport_apply_command = {
 	.argument = FILE_ARGUMENT("the file; - is the standard input"),
 	OPTIONS(vport_apply_options),
 	.help = "make the vports match a file",
-	.details =
-		"Each line describes one vport, written as for `vport add`: \"web1 --dev tap1 "
-		"--mac 52:54:00:12:34:56 --ip 10.0.0.11 --tag app=web\". Omitted options get their "
-		"defaults, but a vport with a --vm-id stays with its VM. A # begins a comment. The "
-		"array that `vport list -j` prints is accepted, too. The whole file is checked "
-		"before anything changes. Vports that [vports] sections make are left alone. Those "
-		"of dfw-follow are not pruned, and keep its tags.\n"
-		"In a cluster an existing vport is changed on its host. A new one is added on the "
-		"host that its line or object names, else on this one. --prune deletes on one host "
-		"only. It takes --force=running-vm to prune the vport of a running VM, to give it "
-		"another device, or to replace all its MACs on another host.",
+	.details = "Each line has the name and options of `vport add`, and # begins a comment. The "
+		   "output of `vport list -j` is accepted, too.\n"
+		   "  web1 --dev tap1 --mac 52:54:00:12:34:56 --tag app=web\n"
+		   "Omitted options get their defaults. The whole file is checked first. An "
+		   "existing vport is changed on its host, and a new one is added here unless it "
+		   "has --host. Vports of dfw-follow or of dfwd's configuration are not pruned.",
 	.if_open = IF_OPEN_FAILS,
 	.operation = "vport-apply",
 	.run = run_vport_apply,

@@ -818,34 +818,16 @@ const struct command vport_add_command = {
 	.argument = {.name = "NAME", .help = "name of the new vport", .check = check_vport},
 	OPTIONS(vport_add_options),
 	.details =
-		"Without --dev, the vport finds the tap that libvirt creates for the VM by its MAC "
-		"address, which is the VM's with fe as the first byte. The tap's name, such as "
-		"vnet3, may therefore change whenever the VM starts. Other devices need --dev.\n"
-		"The vport is a VM with one NIC, unless --vm names the VM to which it belongs. "
-		"The tags, profile and mode of a VM's first NIC are those of the VM. A further NIC "
-		"gets them all, and what it is given holds for that NIC alone. A VM that had a "
-		"vport "
-		"with this MAC in the last 30 days gets back the settings that are not given; see "
-		"`vm forget`.\n"
-		"The device need not exist yet: dfwd filters it as soon as it appears. Without a "
-		"policy, all traffic is dropped; at a terminal, dfwctl asks before it cuts off a "
-		"running VM. A vport with an IPv6 address also owns the link-local address derived "
-		"from its MAC, unless --ip names one.\n"
-		"In a cluster, names are unique on all hosts. --moved is for a VM that migrated "
-		"here without `migrate`. The vport keeps all settings that are not given, and "
-		"denies all traffic until its flows have arrived. They are fetched from the "
-		"previous host once the device has disappeared there, or from a replica if that "
-		"host is down.\n"
-		"Vports on different hosts with the same --share stand for the same addresses, "
-		"such as two routers or next hops of equal cost. Assign these addresses to each "
-		"with --ip. Up to eight vports synchronise every flow immediately, so a connection "
-		"may leave through one host and return through another, and survives the failure "
-		"of a host. `flow kill` on one ends the flow on all. Each vport follows its own "
-		"policy. TCP sequence numbers may be 16 MiB ahead of those that a host has seen.\n"
-		"With --type host the vport filters this host's own packets: on --dev, or else on "
-		"all devices that have no such vport, including those added later. It takes no "
-		"--mac, and follows the devices' addresses. Bridged, routed and translated packets "
-		"of guests pass. It begins with a commit-confirm, see `vport confirm`.",
+		"Without --dev, the vport finds libvirt's tap by its MAC. The device need not "
+		"exist yet. Without a policy, all traffic is dropped.\n"
+		"  dfwctl vport add web1 --mac 52:54:00:00:00:01 --tag app=web\n"
+		"The vport is a VM of its own, unless --vm names one. The first NIC's tags, "
+		"profile and mode are the VM's; what a further NIC is given holds for it alone. A "
+		"MAC that returns within 30 days gets its settings back. With --moved, the vport "
+		"keeps its settings, and denies all traffic until its flows have arrived.\n"
+		"With --type host, the vport filters the host's own packets, but not those that it "
+		"forwards. It takes no --mac, follows the devices' addresses, and needs `vport "
+		"confirm`.",
 	.operation = "vport-add",
 	.run = run_vport_add,
 };
@@ -855,34 +837,14 @@ const struct command vport_set_command = {
 	.argument = VPORTS_ARGUMENT,
 	OPTIONS(vport_set_options),
 	.details =
-		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag K=V "
-		"replace all values of their kind. With a + before the value they add one, and "
-		"with a - they remove one: --ip +10.0.0.7, --tag +K=V, --tag -K. The others stay. "
-		"--tag +K=V replaces all values of the tag K, and --add-value keeps them.\n"
-		"With --tag, --profile, --mode, --pin or --learn, the name or id of a VM means the "
-		"whole VM, with the NICs that it gets later. What is set for one NIC, by its own "
-		"name or with --nic, overrides that. A name that several VMs have is refused. The "
-		"other options take the name of a "
-		"vport. Releasing the device of a running VM needs --force=running-vm.\n"
-		"For a guest of dfw-follow, these settings override the platform's, and last until "
-		"they are handed back: by --tag -K, or by an empty value such as --profile ''. "
-		"--tag K=V replaces only the operator's tags. See `vm show`.\n"
-		"In a cluster, only an operator host can change the VMs of other hosts. The "
-		"command "
-		"returns when the live hosts enforce the change, and names the others.\n"
-		"--adopt is for a VM that arrives from a host without dfw. As with `vport add`, "
-		"the time does not run while the device exists and the VM has not sent on it yet.\n"
-		"In monitor mode the vport evaluates, counts and records all packets, but drops "
-		"and rejects none, not even forged ones or those of a blocked address. `drops`, "
-		"`stats` and `flow list` say \"would drop\". A denied connection is recorded once, "
-		"and ends when the vport enforces. A quarantine suspends monitor mode.\n"
-		"A vport learns by default only while it has no --ip. So do not pin a VM whose "
-		"addresses change: by new leases, by a failover, or as temporary ones of IPv6. The "
-		"first --ip ADDR replaces the learned addresses, and --ip +ADDR pins them.\n"
-		"--mode, --profile, --pin, --learn, --tag +K=V and --tag -K take several VMs. All "
-		"of them change or none, and -j prints an array. A dry run of the end of monitor "
-		"mode "
-		"prints what `vport readiness` does, for these vports.",
+		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag replace "
+		"all values, unless + adds one or - removes one:\n"
+		"  dfwctl vport set web1 --ip +10.0.0.7 --tag +env=prod --tag -beta\n"
+		"Tags, profile, mode and learning belong to the whole VM, unless you name one NIC, "
+		"and can be set for several VMs at once. They override a platform's settings, see "
+		"`vm show`. Only an operator host can change the VMs of other hosts.\n"
+		"The first --ip ends learning, and replaces the learned addresses; with + it pins "
+		"them. Do not pin a VM whose addresses change.",
 	.operation = "vport-set",
 	.run = run_vport_set,
 };
@@ -919,15 +881,10 @@ static enum exit_status run_vport_confirm(const struct invocation *call)
 const struct command vport_confirm_command = {
 	.name = "vport confirm",
 	.argument = VPORTS_ARGUMENT,
-	.details = "A vport of --type host enforces with commit-confirm when it is added, when its "
-		   "--mode or "
-		   "--dev changes, and after --confirm. Without this command it returns to monitor "
-		   "mode, even if dfwd has died, and at a reboot. Run it from a new connection, "
-		   "which proves that you can still log in. `vport set NAME --mode enforce` begins "
-		   "another commit-confirm.\n"
-		   "A VM's vport has a commit-confirm when it leaves monitor mode by `vport set "
-		   "--mode enforce --confirm DURATION`. Only the mode returns, and it does so "
-		   "early if the VM migrates.",
+	.details =
+		"A host's vport needs this when it is added or its mode or device changes, and any "
+		"vport after --confirm. Otherwise it returns to monitor mode, even if dfwd has "
+		"died. Run it from a new connection, which proves that you can still log in.",
 	.operation = "vport-confirm",
 	.run = run_vport_confirm,
 };
@@ -938,15 +895,9 @@ static const struct option_spec vport_del_options[] = {
 const struct command vport_del_command = {
 	.name = "vport del",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.details =
-		"Its device is no longer filtered. A vport that was created by a [vports] section "
-		"of the configuration remains while its device exists, see dfwd(8).\n"
-		"In a cluster, the command is sent to the vport's host, as `vport set` does. A "
-		"script that cleans up after a VM has left this host must give --local. The host "
-		"then forgets the vport; otherwise it filters the VM again if that comes back.\n"
-		"If the vport's host is dead, an operator host removes the vport for all hosts, "
-		"including those that are down. Its own host deletes it when it returns, unless "
-		"the VM runs there.",
+	.details = "The command goes to the vport's host, so a script that cleans up after a "
+		   "migration must give --local. An operator host can remove the vports of a dead "
+		   "host, which keeps only those whose VMs still run.",
 	OPTIONS(vport_del_options),
 	.operation = "vport-del",
 	.print = print_deleted_vport_stub,
@@ -963,13 +914,8 @@ static enum exit_status print_grant(const struct invocation *call, const json_t 
 const struct command vport_grant_command = {
 	.name = "vport grant",
 	.argument = VPORT_ARGUMENT("name of the vport"),
-	.details = "The policy's group dfw-reserved names the tags and addresses that only an "
-		   "operator assigns, see dfw-policy(5). Run this on an operator host, for a vport "
-		   "of a non-operator host. It grants the name, the tags and the addresses that "
-		   "the vport has now, and prints them. It replaces an earlier grant. An operator "
-		   "host grants its own vports by itself, and a grant follows a running VM to any "
-		   "host. The grant of a stopped VM stays on its host. `vport list --json` shows "
-		   "the grants that are in use.",
+	.details = "Run it on an operator host. It grants the name, tags and addresses that the "
+		   "vport has now; see dfw-reserved in dfw-policy(5).",
 	.operation = "vport-grant",
 	.print = print_grant,
 };

@@ -59,9 +59,8 @@ const struct command vport_on_command = {
 	.name = "vport on",
 	.argument = DEVICE_ARGUMENT("IF", "a device of this host", .repeats = true),
 	OPTIONS(vport_on_options),
-	.details = "The kernel is asked, so this works without dfwd. Exits with 1 when a device "
-		   "has no vport, or its vport is open or blocked. A program that starts VMs can "
-		   "use --wait before it lets a VM run, as the hooks in share/dfw do.",
+	.details = "Needs no dfwd. Exits with 1 if a device has no vport, or is open or blocked. A "
+		   "hook can use --wait before it lets a VM run.",
 	.operation = "vport-on",
 	.run = run_vport_on,
 };

@@ -298,22 +298,8 @@ static const struct option_spec vport_list_options[] = {
 const struct command vport_list_command = {
 	.name = "vport list",
 	OPTIONS(vport_list_options),
-	.details =
-		"In a cluster, each vport has its host. --local adds the number of flows. STATE "
-		"is \"enforcing\"; \"monitoring\" (nothing is dropped, see `vport set`); "
-		"\"quarantined\" (see `quarantine`); \"open\" (see OPEN VPORTS); \"blocked\" "
-		"(dfw cannot filter its device, and drops everything there); \"no policy\" "
-		"(everything is dropped); \"no device\" (it waits for its device); \"not "
-		"active\" (in JSON \"not realised\": known on disk, not in the kernel); "
-		"\"moving\" (everything is dropped until it has migrated); \"duplicate\" (the "
-		"VM runs on two hosts, see `cluster status`); \"conflict\" (another vport has "
-		"its name or an address too; a warning names the consequence); "
-		"\"unknown\" (it was filtered, but its host or the dfwd there does not answer).\n"
-		"In a cluster an address counts for the vport that has a device. If it has none "
-		"for 4 s, or two running VMs have it, the address gets no group's allowance and "
-		"every group's denial.\n"
-		"VLAN-TAG is the outer tag of the vport's mirrored and inspected packets. Each "
-		"host gives its own tags, and logs them.",
+	.details = "STATES in dfwctl-vport(8) explains the column STATE. VLAN-TAG is the outer tag "
+		   "of the vport's mirrored and inspected packets.",
 	.operation = "vport-list",
 	.run = run_print_vports,
 };
