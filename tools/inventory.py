@@ -5,7 +5,7 @@ import pathlib
 import re
 import sys
 
-DOCUMENT = "docs/reference/shared-resources.md"
+DOCUMENT = "docs/dev/shared-resources.md"
 MAP = r'\b(?!name\b)(\w+)\s+SEC\("\.maps"\)|^DFW_OUTER\((\w+),'
 TABLE = r"CREATE (?:VIRTUAL )?TABLE (?:IF NOT EXISTS )?(\w+)"
 DATABASES = {"libdfw/store/sync_db.c": "sync.db", "libdfw/store/flow_db.c": "flows.db"}

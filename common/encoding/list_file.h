@@ -3,7 +3,7 @@
 #define DFW_LIST_FILE_H
 
 /* The reader of address lists as they are published: text, CSV, JSON and JSON Lines. A line is
- * either understood whole or refused. docs/how-to/block.md describes the formats.
+ * either understood whole or refused. docs/reference/tables.md describes the formats.
  *
  * Both functions append to the list without sorting it. They return 0, or -EINVAL by fail() with
  * the file and the line, and then leave the list as it was. They overwrite their text, which must

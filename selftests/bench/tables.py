@@ -5,7 +5,7 @@ import re
 from place import ROOT
 from rivals import DFW, NFT, NODE, NWFILTER, OLD_NODE
 
-PAGES = ("README.md", "docs/performance.md")
+PAGE = os.path.join(ROOT, "docs/performance.md")
 TABLES = {
     "| time added to a | libvirt's nwfilter | nftables | dfw |": (NWFILTER, NFT, DFW),
     "| time added to a | with both | after `--setup` | after both steps |": (OLD_NODE, NODE, DFW),
@@ -22,10 +22,9 @@ def table(heading, hosts, results):
 
 
 def update(results):
-    for page in PAGES:
-        with open(os.path.join(ROOT, page), encoding="utf-8") as file:
-            text = file.read()
-        for heading, hosts in TABLES.items():
-            text = re.sub(re.escape(heading) + r"\n(\|.*\n)*", table(heading, hosts, results), text)
-        with open(os.path.join(ROOT, page), "w", encoding="utf-8") as file:
-            file.write(text)
+    with open(PAGE, encoding="utf-8") as file:
+        text = file.read()
+    for heading, hosts in TABLES.items():
+        text = re.sub(re.escape(heading) + r"\n(\|.*\n)*", table(heading, hosts, results), text)
+    with open(PAGE, "w", encoding="utf-8") as file:
+        file.write(text)

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The API behind nginx, with the configuration that docs/reference/api.md shows.
+# The API behind nginx, with the configuration that docs/how-to/api.md shows.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -31,7 +31,7 @@ proxies() {
         for kind in client_body proxy fastcgi uwsgi scgi; do
             echo "${kind}_temp_path $TMP/$kind;"
         done
-        sed -n '/^    server {/,/^    }/p' "$ROOT/docs/reference/api.md" |
+        sed -n '/^    server {/,/^    }/p' "$ROOT/docs/how-to/api.md" |
             sed "s|/etc/nginx/dfw|$TMP|; s|hv1|localhost|"
         echo "}"
     } >"$TMP/nginx.conf"

@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Tests the units dfw-api@ and dfw-follow@ with the packages, on a machine that systemd boots, and
-# types the commands of docs/reference/api.md there.
+# types the commands of docs/how-to/api.md there.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -17,7 +17,7 @@ reason=$("$HERE/support/nspawn/machine.sh" need "$SUITE") || skip_all "$reason"
 . "$HERE/support/nspawn/tests.sh"
 API=dfw-api@default
 FOLLOWER=dfw-follow@libvirt
-GUIDE=$ROOT/docs/reference/api.md
+GUIDE=$ROOT/docs/how-to/api.md
 
 installed() {
     machine_new "$SUITE" && cp "${PACKAGES[@]}" "$M/root/root/" &&
@@ -51,8 +51,8 @@ guide() {
         printf "web: allow in service http\ndefault out allow\n" >shop.dfw
         chown ann .dfw-token *' &&
         answers "unset DFW_SERVER DFW_CA DFW_TOKEN
-            $(sed -n '/^    \$ .*\\$/N; s/^    \$ //p' "$GUIDE")" '"result":\{"name":"web1"' &&
-        enforced_there
+            $(sed -n '/^    \$ .*\\$/N; s/^    \$ //p' "$GUIDE" "$ROOT/docs/reference/api.md")" \
+            '"result":\{"name":"web1"' && enforced_there
 }
 must "a user without root types the guide's commands, and the policy is enforced" guide
 CURL='curl -sSf --cacert ca.pem --oauth2-bearer $TOKEN https://hv1:9443'

@@ -142,8 +142,8 @@ scenario "after a migration there and back, the journal names the VM of the old 
 
 quarantine() {
     declares '^(lost|delayed): (web1 to db1|db1 to web1)'
-    types "Quarantine the VM" 1 1 && closed "${VM[1]}" "$DB" $ECHO &&
-        types "Quarantine the VM" 2 2 && until_true 60 passes 0 harmless tcp "$DB"
+    runs a quarantine web1 && closed "${VM[1]}" "$DB" $ECHO &&
+        runs a unquarantine web1 && until_true 60 passes 0 harmless tcp "$DB"
 }
 scenario "the VM is quarantined, and released" quarantine
 

@@ -36,7 +36,6 @@ given "the state after the README" 'hostname hv1
     dfwctl vport add web1 --dev tap1 --mac 52:54:00:12:00:0b --ip 10.0.0.11'
 
 must "a VM of libvirt" libvirt_vm web1 52:54:00:12:00:0b
-readme "First VM"
 must "two VMs, a router and an office" readme_network
 readme "First rule"
 must "they talk" readme_traffic
@@ -44,17 +43,15 @@ readme "See it work"
 
 must "clients that try forbidden connections" operating_network
 given "a blocklist" 'echo "192.0.2.0/24 ; SBL1" >drop.txt'
-for name in how-to/{troubleshoot,inspect-traffic,change-policy,test-policy}; do
+for name in how-to/{troubleshoot,change-policy,test-policy}; do
     page "$name"
 done
 given "a group for a country" 'dfwctl policy show >active.dfw
     echo "group unwanted { }" >>active.dfw; dfwctl policy apply active.dfw'
 for name in how-to/{block,monitor-mode,incident} \
-    concepts/restarts reference/pinned-maps how-to/{export,back-up,suggest-policy}; do
+    concepts/defaults reference/pinned-maps how-to/{export,report,suggest-policy}; do
     page "$name"
 done
-given "a tenant's tier" 'echo "tier acme applied-to tag team=acme { }" >>site.dfw'
-page how-to/automate
 given "an uplink" 'ip link add eth0 type veth peer name eno1; ip link set eth0 master br0 up'
 page how-to/xdp
 given "rules of another firewall" 'nft flush ruleset; rm site.dfw
@@ -65,35 +62,28 @@ given "rules of a VM" 'nft delete table inet old
 page how-to/import "Import from a VM"
 page how-to/import "Verify the result"
 
-page reference/api "Start the server"
+page how-to/api "Start the server"
 given "a client's files" 'umask 077; cp /var/lib/dfw/default/api/ca.pem .
     dfwctl token add desk --role operator >.dfw-token; echo secret >/etc/dfw/oidc-secret
     echo "tier shop applied-to tag app=web { web: allow in service http }" >shop.dfw
     echo fail >.curlrc'
-HOME=/root page reference/api "Run dfwctl remotely"
+HOME=/root page how-to/api "Run dfwctl remotely"
 HOME=/root TOKEN=$(on cat /root/.dfw-token) page reference/api Operations
 page how-to/console
-page reference/api "Log in with OpenID Connect"
+page how-to/api "Log in with OpenID Connect"
 page how-to/protect-the-host
 page how-to/turn-off
 
-page how-to/kubernetes
-given "a running domain without hook or vport" 'rm /etc/libvirt/hooks/qemu.d/dfw
-    dfwctl vport del hv1; dfwctl vport del web1
+given "a running domain without hook or vport" 'dfwctl vport del hv1; dfwctl vport del web1
     printf "cgroup_controllers = []\nnamespaces = []\nmax_core = 0\n" >>/etc/libvirt/qemu.conf
     systemctl restart libvirtd; virsh start web1'
-page platforms libvirt
+page how-to/libvirt "Set up a host"
 given "a vport of a cloud's VM" 'dfwctl vport add one-42 --mac 02:00:0a:00:00:2a'
-page how-to/libvirt-clouds
-given "the files of a Proxmox VE node" 'virsh destroy web1
-    mkdir -p /etc/pve/{firewall,nodes/hv1/qemu-server}; cd /etc/pve; ln -s nodes/hv1 local
-    echo "net0: virtio=52:54:00:12:01:00,bridge=br0,firewall=1" >local/qemu-server/100.conf
-    printf "[OPTIONS]\nenable: 1\n" >firewall/cluster.fw'
-page platforms "Proxmox VE"
+page how-to/libvirt "OpenNebula and CloudStack"
 "$MACHINE" rm "$M"
 
 # These pages need a cluster or a fresh machine.
-for script in long/manual_cluster long/bed_{proxmox_tutorial,suricata} netns/{recipes,segment} \
+for script in long/bed_{proxmox_tutorial,suricata} netns/{readme,recipes,segment} \
     netns/{inventory,second_day} long/repo; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done

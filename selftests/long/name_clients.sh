@@ -2,9 +2,9 @@
 # SPDX-License-Identifier: GPL-2.0
 #
 # Runs real resolvers and clients under `fqdn`, `server-name` and `guard-dns`, and compares the
-# results with the table in docs/reference/names.md, which explains the steps. DFW_RECORD=1 writes
-# that table, and DFW_CLIENTS=REGEX selects rows. musl and systemd-resolved are fetched from Debian
-# 13; Go, c-ares and CoreDNS by micromamba.
+# results with the table in docs/how-to/names-and-schedules.md. DFW_RECORD=1 writes that table, and
+# DFW_CLIENTS=REGEX selects rows. musl and systemd-resolved are fetched from Debian 13; Go, c-ares
+# and CoreDNS by micromamba.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2016,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -13,7 +13,7 @@ for tool in chromium dnsmasq git javac micromamba nginx npm unbound; do
 done
 unset {http,https,all,no}_proxy {HTTP,HTTPS,ALL,NO}_PROXY
 SOURCES=$HERE/long/name_clients
-PAGE=$HERE/../docs/reference/names.md
+PAGE=$HERE/../docs/how-to/names-and-schedules.md
 CONDA=$BUILD/name-clients
 DEBIAN=$("$HERE/support/qemu/debian.sh" programs trixie systemd-resolved musl musl-dev) ||
     skip_all "$DEBIAN"
@@ -255,7 +255,7 @@ documented() {
     [[ -z ${DFW_RECORD:-} ]] || sed -i -e "/^| program /r $TMP/table" -e '/^|/d' "$PAGE"
     grep '^|' "$PAGE" | diff - "$TMP/table" >"$TMP/said" || because "$(cat "$TMP/said")"
 }
-[[ ${DFW_CLIENTS:-} ]] || it "docs/reference/names.md has this table" documented
+[[ ${DFW_CLIENTS:-} ]] || it "the manual has this table" documented
 
 # ---- Further situations ----
 

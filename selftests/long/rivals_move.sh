@@ -1,6 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A server moves to another host under dfw, libvirt's nwfilter and OVN. README.md has the result.
+# A server moves to another host under dfw, libvirt's nwfilter and OVN.
+# docs/performance.md has the result.
 #
 # Each firewall admits connections to a few ports, and lets the server begin none. VMs are network
 # namespaces. OVN runs on Open vSwitch's datapath in user space, which needs no kernel module.

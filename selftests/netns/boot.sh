@@ -83,9 +83,10 @@ must "another boot, without pins: no unit fails" again
 it "the VM was blocked before the network came up" early
 it "and has its policy" enforced_there
 
-[[ $READER != *libvirt* ]] || must "a VM of libvirt" libvirt_vm web1 52:54:00:12:00:0b
-readme "First VM"
-[[ $READER != *libvirt* ]] || it "libvirt starts a VM, guarded by a vport of its own" libvirt_guards
+if [[ $READER == *libvirt* ]]; then
+    must "libvirt's hook" saying on sh -c "dfw-follow libvirt --hook && systemctl restart libvirtd"
+    it "libvirt starts a VM, guarded by a vport of its own" libvirt_guards
+fi
 must "two VMs, a router and an office" readme_network
 readme "First rule"
 must "they talk" readme_traffic

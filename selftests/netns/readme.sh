@@ -1,20 +1,19 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Types the tour's commands with the README's policy, and compares their output. Numbers and
-# the widths of columns may differ. With DFW_TRANSCRIPT=FILE it writes the real output there.
+# Types the cluster tutorial with the README's policy, and compares the output where it is shown.
+# Numbers and the widths of columns may differ. DFW_TRANSCRIPT=FILE gets the real output.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root
 README=$(realpath "$HERE/../README.md")
-TOUR=$(realpath "$HERE/../docs/tutorial/tour.md")
 TRANSCRIPT=${DFW_TRANSCRIPT:-/dev/null}
 
 hosts() {
     local host
-    cluster_hosts a b
-    for host in a b; do dfwd_on $host && syncd_on $host || return 1; done
+    cluster_hosts a b c
+    for host in a b c; do dfwd_on $host && syncd_on $host || return 1; done
 }
-must "two hosts" hosts
+must "three hosts" hosts
 cd "$TMP" || exit 1
 # shellcheck disable=SC2016
 awk '/`site.dfw`:$/ { getline; here = 1; next }
@@ -24,15 +23,16 @@ awk '/`site.dfw`:$/ { getline; here = 1; next }
 shape() { sed -E 's/[0-9]+(\.[0-9]+)?(ms|s)?/N/g; s/ +/ /g; s/^ //; s/ $//; /^$/d' | uniq; }
 shown() {
     awk -v line="    $1" '$0 == line { here = 1; next }
-        here { if (/^[^ ]/ || /^    [ab]# /) exit; print substr($0, 5) }' "$TOUR"
+        here { if (/^[^ ]/ || /^    [abc]# /) exit; print substr($0, 5) }' "$ROOT/docs/$PAGE"
 }
 says() {
     local arguments
     read -r -a arguments <<<"${1#*dfwctl }"
     ctl_on "${1:0:1}" "${arguments[@]}" >said 2>&1 || because "$(cat said)" || return 1
-    sed -i "s|$STATE.|/var/lib/dfw/default|" said
+    printf '%s\t%s\n' "$PAGE" "${1#*# }" >>"${DFW_TYPED:-/dev/null}"
     { echo "$1" && cat said; } | sed 's/^/    /' >>"$TRANSCRIPT"
-    [[ $(shape <said) == "$(shown "$1" | shape)" ]] || because "dfwctl says: $(cat said)"
+    [[ -z $(shown "$1") || $(shape <said) == "$(shown "$1" | shape)" ]] ||
+        because "dfwctl says: $(cat said)"
 }
 has_drops() { (($(ctl_on a -j drops --proto tcp | jq length) >= $1)); }
 knocks() {
@@ -41,28 +41,30 @@ knocks() {
     until_true 30 has_drops 2 || because "no drops are listed"
 }
 vms_start() {
-    vm_space 1 && vm_space 2 && vm_cable a 1 && vm_cable a 2 && listen "${VM[2]}" 5432 &&
+    vm_space 1 && vm_space 2 && vm_cable a 1 && vm_cable b 2 && listen "${VM[2]}" 5432 &&
         talk session "${VM[1]}" "${VM_IP[2]}" 5432
 }
 arrives() {
-    vm_cable b 2 && in_vm 2 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && talks session
+    vm_cable c 2 && in_vm 2 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0 && talks session
 }
-# The events that the tour's text tells of between its commands.
+# The events that the tutorial's text tells of between its commands.
 before() {
     case $1 in
-    *"vport add web1"*) must "the hosts see each other" cluster_whole ;;
+    *"cluster status"*) must "the hosts see each other" cluster_whole ;;
     *"migrate prepare"*) must "the VMs start, and web1 talks to db1" vms_start ;;
     *"migrate start"*) ip -n "${VM[2]}" link del eth0 ;;
-    *"flow list --pairs"*) must "db1 runs on b, and the connection goes on" arrives ;;
+    *"flow list --pairs"*) must "db1 runs on c, and the connection goes on" arrives ;;
     *"dfwctl drops"*) must "forbidden connections are dropped" knocks ;;
     esac
 }
 
-mapfile -t COMMANDS < <(sed -n 's/^    \([ab]# dfwctl .*\)/\1/p' "$TOUR")
-must "the tour has its commands" test "${#COMMANDS[@]}" -ge 10
-for command in "${COMMANDS[@]}"; do
-    before "$command"
-    it "${command/\#/:}" says "$command"
+for PAGE in tutorial/cluster.md concepts/clusters.md; do
+    mapfile -t COMMANDS < <(sed -n 's/^    \([abc]# dfwctl .*\)/\1/p' "$ROOT/docs/$PAGE")
+    must "$PAGE has commands" test "${#COMMANDS[@]}" -gt 0
+    for command in "${COMMANDS[@]}"; do
+        before "$command"
+        it "${command/\#/:}" says "$command"
+    done
 done
 
 is_proved_without_root() {

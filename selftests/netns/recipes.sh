@@ -1,13 +1,13 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Runs the procedures of docs/how-to/recover-cluster.md on three hosts, each after the failure that
+# Runs the procedures of docs/how-to/back-up.md on three hosts, each after the failure that
 # it deals with.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 # shellcheck source=selftests/support/manual_lib.sh
 . "$HERE/support/manual_lib.sh"
 need_root
-PAGE=how-to/recover-cluster.md
+PAGE=how-to/back-up.md
 cd "$TMP" || exit 1
 
 status_is() { ctl_on "$1" -j cluster status | jq -e "$2" >/dev/null; }
@@ -54,7 +54,7 @@ secret() {
         refuses 2 "other services" "$DFWSYNCD" -i "${HOST_INSTANCE[d]}" --user nobody
 }
 it "the user nobody can read neither a host's key nor a redirected invitation" secret
-saved() { types "Maintain and recover a cluster" && [[ $(stat -c %a a.backup) == 600 ]]; }
+saved() { types "Make a backup" && [[ $(stat -c %a a.backup) == 600 ]]; }
 must "the first host is saved" saved
 
 repair() {

@@ -35,11 +35,10 @@ DOCS = Path(__file__).resolve().parents[3] / "docs"
 # The name of another host may stand before it.
 PROMPT = re.compile(r"(\w*)[#$] (.*)")
 # A block that starts like this is a policy, a configuration or output. Any other holds commands.
-DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|name,|"
+DATA = re.compile(r"(group|tier|default|server) |service \S+ \{|name,|sep=|"
                   r"[\w-]+: |\[\w|\{\"|[A-Z]{4,} |VERDICT=|PUT /|module\(")
-# These pages describe the implementation, and their blocks are diagrams and formats.
-INTERNALS = ("ARCHITECTURE.md", "design.md", "extending.md", "sync-design.md")
-TOUR = "tour.md"  # netns/readme.sh types all its commands
+# Its pages describe the implementation, and their blocks are diagrams and formats.
+INTERNALS = DOCS / "dev"
 # Optional features: a word in the block, and the program that the block then needs.
 NEEDS = {"libvirt": "virsh", "virsh": "virsh", "fail2ban": "fail2ban-client", "bpftool": "bpftool"}
 
@@ -103,7 +102,7 @@ def untested(journal):
     """Returns a message for each command that has not run, and for each outdated exception."""
     commands = set()
     for page in DOCS.rglob("*.md"):
-        if page.name in (*INTERNALS, TOUR):
+        if page.parent == INTERNALS:
             continue
         for _, lines in section(page, ""):
             if not DATA.match(lines[0]):
