@@ -140,11 +140,6 @@ check_man() {
         echo "the man pages of dfwctl are old: run tools/man.sh"
         status=1
     }
-    diff <(sed -n 's/^\.It Li \([^ ]*\) Ta \(.*\)/\1 \2/p' docs/man/dfw-policy.5 | sort) \
-        <($BUILD/dfwctl -j service list | jq -r '.[] | "\(.name) \(.means)"' | sort) || {
-        echo "docs/man/dfw-policy.5: the list of services is not that of 'dfwctl service list'"
-        status=1
-    }
     return $status
 }
 

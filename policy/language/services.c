@@ -3,8 +3,7 @@
  * Services that every policy knows by name. Ports and protocols are those of IANA's "Service Name
  * and Transport Protocol Port Number Registry"; where software uses others by default, or the
  * registry has another name for the port, the software's documentation decides, and the entry says
- * whose port it is. A definition of the policy hides the built-in one of that name. Listed in
- * docs/man/dfw-policy.5.
+ * whose port it is. A definition of the policy hides the built-in one of that name.
  */
 #include <netinet/in.h>
 #include <stddef.h>
