@@ -3,12 +3,12 @@
 import os
 import re
 from place import ROOT
-from rivals import DFW, NFT, NODE, NWFILTER, OLD_NODE
+from rivals import DFW, NFT, NODE, NWFILTER
 
 PAGE = os.path.join(ROOT, "docs/performance.md")
 TABLES = {
     "| time added to a | libvirt's nwfilter | nftables | dfw |": (NWFILTER, NFT, DFW),
-    "| time added to a | with both | after `--setup` | after both steps |": (OLD_NODE, NODE, DFW),
+    "| time added to a | with these bridges | without |": (NODE, DFW),
 }
 
 
