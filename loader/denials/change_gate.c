@@ -12,9 +12,12 @@ int change_gate(const struct vport_editor *editor, const struct proposed_change 
 
 	if (!is_waived_by_name(force, CHECK_LOCKOUT))
 		r = lockout_check(editor, change);
-	if (r == 0 && !is_waived_by_name(force, CHECK_LOST_DENIAL))
-		r = lost_denials_check(editor->realised, change);
-	return r;
+	if (r < 0 || is_waived_by_name(force, CHECK_LOST_DENIAL))
+		return r;
+	r = lost_denials_check(editor->realised, change);
+	if (r < 0)
+		return r;
+	return void_denials_check_members(editor->realised, change);
 }
 
 /* The other kinds bring texts that were in force before. */
@@ -37,6 +40,6 @@ int change_gate_policy(const struct realised *realised, const struct policy_upda
 	if (!update->allow_lost_denial)
 		r = lost_denials_check_policy(realised, policy, &pairs, &update->parts);
 	if (r == 0)
-		r = void_denials_check(realised, policy, &pairs, update);
+		r = void_denials_check_policy(realised, policy, &pairs, update);
 	return r;
 }

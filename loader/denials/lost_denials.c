@@ -358,18 +358,6 @@ static int check_vports(const struct realised *realised, const struct proposed_c
 
 /* ---- Members --------------------------------------------------------------------------------- */
 
-/* How the rule depends on the groups that `uses` marks. */
-static struct group_use use_by_rule(const struct rule *rule, struct group_use *uses)
-{
-	struct group_use use = {};
-
-	group_use_find(&rule->from, uses, &use);
-	group_use_find(&rule->to, uses, &use);
-	group_use_find(&rule->applied_to, uses, &use);
-	group_use_find(&rule->tier->applied_to, uses, &use);
-	return use;
-}
-
 static void mark_groups(const struct operand_list *list, bool *marked)
 {
 	list_for_each (operand, list) {
@@ -423,7 +411,7 @@ static int check_members(const struct realised *realised, const struct proposed_
 
 		if (!is_live_denial(policy, rule))
 			continue;
-		use = use_by_rule(rule, uses);
+		use = group_use_by_rule(rule, uses);
 		if (adds ? use.excludes : use.includes)
 			*list_push(arena, &denials) = rule;
 	}
@@ -455,24 +443,21 @@ int lost_denials_check(const struct realised *realised, const struct proposed_ch
 
 /* ---- A new policy ---------------------------------------------------------------------------- */
 
-static bool have_same_operands(const struct group *a, const struct group *b)
-{
-	return rule_pairs_hash_list(&a->members) == rule_pairs_hash_list(&b->members) &&
-	       rule_pairs_hash_list(&a->exceptions) == rule_pairs_hash_list(&b->exceptions);
-}
-
 /* Marks the groups that allowances use, too, and that the new policy defines otherwise. */
 static struct group_use *find_redefined(struct arena *arena, const struct policy *before,
-					const struct policy *after)
+					const struct rule_pairs *pairs)
 {
 	struct group_use *uses = arena_new(arena, struct group_use, before->groups.nr);
-	const bool *allows = find_allowing_groups(arena, before);
+	const bool *allows;
 
-	list_for_each (group, &before->groups) {
-		const struct group *successor = policy_group(after, (*group)->name);
+	if (!pairs->redefined.nr)
+		return uses;
+	allows = find_allowing_groups(arena, before);
+	list_for_each (name, &pairs->redefined) {
+		const struct group *group = policy_group(before, *name);
 
-		if (allows[(*group)->index] && successor && !have_same_operands(*group, successor))
-			uses[(*group)->index] = (struct group_use){.includes = true, .known = true};
+		if (allows[group->index])
+			uses[group->index] = (struct group_use){.includes = true, .known = true};
 	}
 	return uses;
 }
@@ -485,11 +470,8 @@ static const bool *find_rescoped(struct arena *arena, const struct policy *befor
 
 	for (size_t i = 0; i < before->tiers.nr; i++) {
 		const struct tier *tier = before->tiers.items[i];
-		const struct tier *successor =
-			hash_table_find_name(&after->tiers_by_name, tier->name);
 
-		if (!successor || rule_pairs_hash_list(&tier->applied_to) ==
-					  rule_pairs_hash_list(&successor->applied_to))
+		if (!rule_pairs_rescope(tier, after))
 			continue;
 		rescoped[i] = tier->has_part;
 		list_for_each (rule, &tier->rules)
@@ -503,7 +485,7 @@ static void compare_kept_denials(struct comparison *comparison, const struct pol
 {
 	const struct realised *realised = comparison->realised;
 	const struct policy *before = realised->policy;
-	struct group_use *redefined = find_redefined(&comparison->arena, before, after);
+	struct group_use *redefined = find_redefined(&comparison->arena, before, pairs);
 	const bool *rescoped = find_rescoped(&comparison->arena, before, after);
 	LIST_OF(const struct rule *) denials = {};
 
@@ -513,7 +495,7 @@ static void compare_kept_denials(struct comparison *comparison, const struct pol
 
 			if (!is_live_denial(before, *rule) || !pairs->successors[(*rule)->order])
 				continue;
-			use = use_by_rule(*rule, redefined);
+			use = group_use_by_rule(*rule, redefined);
 			if (use.includes || use.excludes || rescoped[i])
 				*list_push(&comparison->arena, &denials) = *rule;
 		}
@@ -549,7 +531,7 @@ static void note_removed_groups(struct comparison *comparison, const struct poli
 	}
 	for (size_t i = 0; names.nr && i < before->nr_rules; i++)
 		if (is_live_denial(before, before->rules[i]) &&
-		    use_by_rule(before->rules[i], uses).includes)
+		    group_use_by_rule(before->rules[i], uses).includes)
 			note_loss(comparison,
 				  arena_printf(&comparison->arena,
 					       "what was added to a removed group, such as %s",
@@ -575,6 +557,70 @@ static void note_removed_tiers(struct comparison *comparison, const struct polic
 	}
 }
 
+/* Adds the services that the items name, at any depth. */
+static void collect_services(struct arena *arena, const struct item_list *items,
+			     struct hash_table *found)
+{
+	list_for_each (item, items) {
+		if (!item->service || hash_table_find_name(found, item->service->name))
+			continue;
+		hash_table_add_name(arena, found, item->service->name, item->service);
+		collect_services(arena, &item->service->items, found);
+	}
+}
+
+static bool narrows_allowed_service(struct arena *arena, const struct policy *before,
+				    const struct policy *after)
+{
+	struct hash_table allowed = {};
+
+	for (size_t i = 0; before->services.nr && i < before->nr_rules; i++)
+		if (!rule_denies(before->rules[i]))
+			collect_services(arena, &before->rules[i]->services, &allowed);
+	list_for_each (service, &after->services) {
+		const struct service *was = hash_table_find_name(&allowed, (*service)->name);
+
+		if (was && !rule_pairs_covers_traffic(&(*service)->traffic, &was->traffic))
+			return true;
+	}
+	return false;
+}
+
+/* Returns the name of a service that both rules name, and that has lost packets; or NULL. */
+static const char *find_lost_service(const struct rule *rule, const struct rule *successor)
+{
+	list_for_each (was, &rule->services)
+		list_for_each (now, &successor->services)
+			if (was->service && now->service && streq(was->name, now->name) &&
+			    !rule_pairs_covers_traffic(&now->service->traffic,
+						       &was->service->traffic))
+				return was->name;
+	return NULL;
+}
+
+/* Whoever takes a port from a service that allowances use may mean only these. */
+static void note_narrowed_services(struct comparison *comparison, const struct policy *after)
+{
+	const struct policy *before = comparison->realised->policy;
+	struct arena *arena = &comparison->arena;
+
+	if (!narrows_allowed_service(arena, before, after))
+		return;
+	for (size_t i = 0; i < before->nr_rules; i++) {
+		const struct rule *rule = before->rules[i];
+		const struct rule *successor = policy_rule_by_id(after, rule->id);
+		const char *service;
+
+		if (!is_live_denial(before, rule) || !successor || !rule_denies(successor) ||
+		    rule_pairs_covers_traffic(successor->traffic, rule->traffic))
+			continue;
+		service = find_lost_service(rule, successor);
+		if (service)
+			note_loss(comparison, arena_printf(arena, "a part of service %s", service),
+				  rule);
+	}
+}
+
 int lost_denials_check_policy(const struct realised *realised, const struct policy *policy,
 			      const struct rule_pairs *pairs, const struct string_list *parts)
 {
@@ -583,6 +629,7 @@ int lost_denials_check_policy(const struct realised *realised, const struct poli
 	comparison_init(&comparison, realised);
 	note_removed_groups(&comparison, policy);
 	note_removed_tiers(&comparison, policy, parts);
+	note_narrowed_services(&comparison, policy);
 	compare_kept_denials(&comparison, policy, pairs);
 	return refuse_losses(&comparison, "if that is meant");
 }

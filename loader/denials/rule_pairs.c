@@ -2,6 +2,7 @@
 /* Pairs the rules of two policies by a hash of their contents. */
 #include "loader/denials/rule_pairs.h"
 #include "common/base/hash.h"
+#include "policy/policy.h"
 
 static uint64_t with_number(uint64_t hash, uint64_t number)
 {
@@ -102,6 +103,26 @@ static const struct rule **look_up_all(struct arena *arena, const struct hash_ta
 	return found;
 }
 
+static bool have_same_operands(const struct group *a, const struct group *b)
+{
+	return rule_pairs_hash_list(&a->members) == rule_pairs_hash_list(&b->members) &&
+	       rule_pairs_hash_list(&a->exceptions) == rule_pairs_hash_list(&b->exceptions);
+}
+
+static struct string_list find_redefined(struct arena *arena, const struct policy *before,
+					 const struct policy *after)
+{
+	struct string_list names = {};
+
+	list_for_each (group, &before->groups) {
+		const struct group *successor = policy_group(after, (*group)->name);
+
+		if (successor && !have_same_operands(*group, successor))
+			*list_push(arena, &names) = successor->name;
+	}
+	return names;
+}
+
 struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *before,
 				  const struct policy *after)
 {
@@ -112,7 +133,16 @@ struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *befo
 	return (struct rule_pairs){
 		.successors = look_up_all(arena, &new_rules, old_hashes, before->nr_rules),
 		.predecessors = look_up_all(arena, &old_rules, new_hashes, after->nr_rules),
+		.redefined = find_redefined(arena, before, after),
 	};
+}
+
+bool rule_pairs_rescope(const struct tier *tier, const struct policy *other)
+{
+	const struct tier *namesake = hash_table_find_name(&other->tiers_by_name, tier->name);
+
+	return namesake && rule_pairs_hash_list(&tier->applied_to) !=
+				   rule_pairs_hash_list(&namesake->applied_to);
 }
 
 static bool ranges_overlap(const struct range_list *a, const struct range_list *b)
@@ -132,4 +162,26 @@ bool rule_pairs_share_service(const struct rule *a, const struct rule *b)
 {
 	return a->traffic->any || b->traffic->any ||
 	       ranges_overlap(&a->traffic->values, &b->traffic->values);
+}
+
+static bool ranges_cover(const struct range_list *wide, const struct range_list *narrow)
+{
+	size_t i = 0;
+
+	list_for_each (range, narrow) {
+		while (i < wide->nr && wide->items[i].high < range->high)
+			i++;
+		if (i == wide->nr || wide->items[i].low > range->low)
+			return false;
+	}
+	return true;
+}
+
+bool rule_pairs_covers_traffic(const struct traffic *wide, const struct traffic *narrow)
+{
+	if (wide->any || narrow->any)
+		return wide->any;
+	return ranges_cover(&wide->values, &narrow->values) &&
+	       (wide->any_source ||
+		(!narrow->any_source && ranges_cover(&wide->sources, &narrow->sources)));
 }

@@ -3,18 +3,20 @@
 #define DFW_LOADER_VOID_DENIALS_H
 
 /*
- * Refuses a new policy in which an earlier allowance leaves a denial without effect, if just one of
- * the two is new. A text that brings both is its author's design, which `policy lint` examines.
+ * Refuses a change after which an earlier allowance leaves a denial without effect, unless it did
+ * so before. A text that brings both rules is its author's design, which `policy lint` examines.
  *
  * The work is bounded by the size of the policy. So of a change with thousands of new rules, only
  * the first are examined.
  */
 
 #include "loader/denials/rule_pairs.h"
-#include "loader/realise/realised.h"
+#include "loader/host/proposed_state.h"
 
-/* Returns 0, or -EINVAL by fail(). */
-int void_denials_check(const struct realised *realised, const struct policy *policy,
-		       const struct rule_pairs *pairs, const struct policy_update *update);
+/* Both return 0, or -EINVAL by fail(). */
+int void_denials_check_policy(const struct realised *realised, const struct policy *policy,
+			      const struct rule_pairs *pairs, const struct policy_update *update);
+int void_denials_check_members(const struct realised *realised,
+			       const struct proposed_change *change);
 
 #endif

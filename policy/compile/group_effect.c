@@ -24,6 +24,17 @@ void group_use_find(const struct operand_list *list, struct group_use *groups,
 	}
 }
 
+struct group_use group_use_by_rule(const struct rule *rule, struct group_use *groups)
+{
+	struct group_use use = {};
+
+	group_use_find(&rule->from, groups, &use);
+	group_use_find(&rule->to, groups, &use);
+	group_use_find(&rule->applied_to, groups, &use);
+	group_use_find(&rule->tier->applied_to, groups, &use);
+	return use;
+}
+
 /* Whether an operand names the group: in a negation, or else outside of one. */
 static bool names_group(const struct operand_list *operands, const struct group *group,
 			bool negated)

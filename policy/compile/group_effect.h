@@ -7,6 +7,7 @@
 #include "policy/policy.h"
 
 struct operand_list;
+struct rule;
 
 /* How a rule or a group depends on the members of one group. */
 struct group_use {
@@ -18,6 +19,8 @@ struct group_use {
 /* Adds the operands' dependency to *use. `groups` caches that of each group, by its index. */
 void group_use_find(const struct operand_list *list, struct group_use *groups,
 		    struct group_use *use);
+/* Returns the dependency of the rule's ends and of its scope. */
+struct group_use group_use_by_rule(const struct rule *rule, struct group_use *groups);
 
 /* Whether an address that joins the group cannot thereby be denied anything. */
 bool group_only_allows(const struct policy *policy, const struct group *group);

@@ -301,6 +301,20 @@ static void test_lost_denials(void)
 			      "removed group*bad"));
 		CHECK(!reaches(22, 1, 80) && does("group del bad 10.77.0.22") && does(APPLY));
 	}
+	TEST("a service does not shrink unasked either, if allowances use it, too")
+	{
+		const char *denial =
+			"service all { admin }\nd: drop in service all\ndefault allow\n";
+		const char *both = text("a: allow in from 10.9.0.1 service admin\n%s", denial);
+
+		CHECK(enforces(text("service admin { tcp 22, tcp 23 }\n%s", both)));
+		CHECK(refuses(text("service admin { tcp 23 }\n%s", both),
+			      "service all: rule default/d"));
+		CHECK(!reaches(20, 1, 22) &&
+		      accepts(text("service admin { tcp 21-23 }\n%s", both)));
+		CHECK(accepts(text("service admin { tcp 21-23 }\n%s", denial)));
+		CHECK(accepts(text("service admin { tcp 23 }\n%s", denial)) && reaches(20, 1, 22));
+	}
 }
 
 static void test_void_denials(void)
@@ -338,6 +352,36 @@ static void test_void_denials(void)
 		CHECK(does("rule add allow 22/tcp") && !reaches(20, 1, 22) && reaches(21, 1, 22));
 		CHECK(enforces("d: drop in service ssh\na: allow in\n"));
 		CHECK(refuses("a: allow in\nd: drop in service ssh\n", "default/a*default/d"));
+	}
+	TEST("so is a group that grows until its allowance does, by a command or a file")
+	{
+		const char *rules = "a: allow in from staff\nd: drop in from 10.77.0.20\n";
+
+		CHECK(enforces(text("group staff { 10.9.0.1 }\n%s", rules)));
+		CHECK(fails("group add staff 10.77.0.16/28", 2, "default/a*default/d"));
+		CHECK(fails("group add staff --replace 10.77.0.20", 2, "default/a*default/d"));
+		CHECK(refuses(text("group staff { 10.77.0.0/24 }\n%s", rules),
+			      "default/a*default/d"));
+		CHECK(does("group add staff 10.77.0.21") && reaches(21, 1, 80) &&
+		      !reaches(20, 1, 80));
+		CHECK(does("group add staff 10.77.0.16/28" FORCED) && reaches(20, 1, 80));
+	}
+	TEST("a denial that has no effect already stops no change")
+	{
+		CHECK(does("group add staff 10.77.0.0/24"));
+		CHECK(does("rule add allow in from 10.77.0.0/25 --first"));
+	}
+	TEST("the rule that passes packets on to a denial does not go unasked")
+	{
+		CHECK(enforces(
+			"group far { }\n"
+			"tier t { p: pass in from far; q: pass in from 10.77.0.21; a: allow }\n"
+			"tier u { d: drop in from 10.77.0.20; e: drop in from 10.77.0.21 }\n"));
+		CHECK(does("group add far 10.77.0.20 10.77.0.30") && !reaches(20, 1, 80));
+		CHECK(fails("group del far 10.77.0.20", 2, "t/a*u/d") && !reaches(20, 1, 80));
+		CHECK(fails("rule del t/q", 2, "t/a*u/e") && !reaches(21, 1, 80));
+		CHECK(does("group del far 10.77.0.30") && does("rule del u/e") &&
+		      does("rule del t/q"));
 	}
 }
 
