@@ -164,7 +164,7 @@ plain_text() {
 plain_json() {
     jq "${ONLY:-.}"' | walk(if type == "object" then with_entries(select(.key | test(
         "^(host|hosts|slot|uuid|epoch|ifindex|who|time|since|version|first|last|frame)$|" +
-        "^(past_since|past_hosts|reported_by)$|_(ms|us|s|bps|at)$") | not))
+        "^(past_since|past_hosts|reported_by|identity)$|_(ms|us|s|bps|at)$") | not))
         elif type == "array" then map(select(type != "string" or (test("begins only at") | not)))
         elif type == "string" then gsub("# [^\n]*(history starts at|begins only at)[^\n]*\n"; "")
         else . end)' | sed -E "s/${ID}[a-d]/INSTANCE/g; $EVIDENCE"
@@ -500,6 +500,7 @@ complete() {
     local name others="top|watch|capture|api [a-z]+|vport (adopt|confirm)|version|help"
     others+="|cluster (init|invite|pending|request|join|revoke|rotate|store|leave)"
     others+="|cluster (forget|renew|address|adopt)|backup|restore|login|logout|feed [a-z]+"
+    others+="|token resume"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
     for name in "${!KNOWN[@]}"; do
         [[ ${RUN[$name]:-} || $name =~ ^($others)$ ]] ||
