@@ -599,10 +599,6 @@ void read_ipset_text(struct firewall *firewall, const char *file, const char *te
  * With `keeps`, a table keeps its earlier rules, as with iptables-restore --noflush. */
 void read_iptables_text(struct firewall *firewall, const char *file, uint8_t family,
 			const char *text, bool keeps);
-/* Reads one guest from the texts of cluster.fw, its own .fw file, and its configuration, which may
- * be NULL. */
-void read_proxmox_machine(struct firewall *firewall, const char *cluster, const char *machine,
-			  const char *configuration, const char *id);
 int read_openstack_json(struct firewall *firewall, const char *file, const json_t *root);
 /* Reads only the file's address groups, which the rules of an earlier file may name. */
 void read_openstack_address_groups(struct firewall *firewall, const json_t *root);

@@ -4,7 +4,7 @@
 
 /* Follows Proxmox VE. reader.c watches /etc/pve. guests.c and nodes.c turn the files' texts into
  * objects (struct follow_object), each with the vports and rules of one guest or node. The importer
- * (import/proxmox.c) parses the firewall files, and rules.c sorts its rules into policy
+ * (import/proxmox_follow.c) parses the firewall files, and rules.c sorts its rules into policy
  * tiers. */
 
 #include "import/proxmox.h"

@@ -11,6 +11,7 @@
 
 #include "import/firewall.h"
 #include "common/base/json.h"
+#include "selftests/support/proxmox_guest.h"
 
 static void read_machine(struct firewall *firewall, char *text)
 {

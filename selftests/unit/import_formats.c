@@ -4,6 +4,7 @@
 #include "selftests/unit/check.h"
 #include "import/firewall.h"
 #include "common/base/json.h"
+#include "selftests/support/proxmox_guest.h"
 
 static struct firewall firewall;
 

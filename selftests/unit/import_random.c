@@ -15,6 +15,7 @@
 #include "import/document.h"
 #include "policy/analyse/lookup.h"
 #include "selftests/support/classifier/random.h"
+#include "selftests/support/proxmox_guest.h"
 
 #define VALUES	    8 /* addresses, and ports; the value VALUES itself is in no rule */
 #define FIRST_PORT  4000
