@@ -31,6 +31,8 @@ it "the bench measures hosts and their restart" has_rows "hosts restart --shrink
 it "the bench measures an operator's commands" has_rows "operations --shrink 100" \
     "at scale, status / at 100 vports" "at scale, vport list" \
     "at scale, from the map to a review"
+it "the bench measures the inventory" has_rows "inventory --shrink 50" \
+    {vm,machine}" import, 200 / 40" "a VM's return, at first" "status, after 720 VMs"
 it "the bench measures a change in Kubernetes" has_rows "kubernetes --shrink 100" \
     "Kubernetes, one of many policies"
 it "the bench measures a large policy" has_rows "estate --shrink 100" \
