@@ -7,6 +7,7 @@
 
 #include "server/access/access.h"
 #include "libdfw/model/errors.h"
+#include "libdfw/model/vports/tag_label.h"
 #include "common/base/clock.h"
 #include "common/system/heap_limit.h"
 #include "common/system/http.h"
@@ -364,6 +365,8 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 		return r;
 	}
 	profile.operations = access_operations(&arena, user);
+	for (size_t i = 0; tag_application_keys[i]; i++)
+		*list_push(&arena, &profile.application_keys) = tag_application_keys[i];
 	*reply = json_pack("{s:o, s:s*}", "result", record_encode(user_profile, &profile),
 			   "session", verb == MONITOR_LOGIN ? session : NULL);
 	return 200;

@@ -42,9 +42,11 @@ enum monitor_verb {
 	MONITOR_OIDC_FINISH,
 };
 
-#define USER_PROFILE_FIELDS(F)                          \
-	F(api_user, user, TENANT, "", .embedded = true) \
-	F(string_list, operations, TENANT, "the operations that the user may call")
+#define USER_PROFILE_FIELDS(F)                                                      \
+	F(api_user, user, TENANT, "", .embedded = true)                             \
+	F(string_list, operations, TENANT, "the operations that the user may call") \
+	F(string_list, application_keys, TENANT,                                    \
+	  "the keys, in any case, of tags that name an application")
 RECORD_DECLARE(user_profile, USER_PROFILE_FIELDS);
 
 struct api_monitor {

@@ -1,10 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 // Relates the VMs to the cards of the map, and the cards to applications.
+import {session} from './api.js';
 import {groupByVm} from './words.js';
 
-const APPLICATION = /^app(lication)?$/i;
 const SCOPES = [/^tenant$/i, /^env(ironment)?$/i, /^k8s:namespace$/];
 const ROLE = /^(role|tier|component)$/i;
+
+const namesApplication = key => session.me.application_keys.includes(key.toLowerCase());
 
 export const nodeId = ({kind, name}) => `${kind}:${name}`;
 
@@ -47,9 +49,10 @@ export function labelsOf(chosen, all, by) {
 // which policy-suggest begins, as far as this sample has them.
 export function usualGrouping(vports) {
   const all = vports.flatMap(vport => Object.keys(vport.tags ?? {}));
-  const keys = [APPLICATION, ...SCOPES, ROLE].map(pattern =>
-    commonest(all.filter(key => pattern.test(key))),
-  );
+  const keys = [
+    commonest(all.filter(namesApplication)),
+    ...[...SCOPES, ROLE].map(pattern => commonest(all.filter(key => pattern.test(key)))),
+  ];
   return keys.some(Boolean) ? `tag:${keys.filter(Boolean).join()}` : 'tag';
 }
 
@@ -63,7 +66,7 @@ export function endOf({name, tags, host}, by) {
 
 // Sets the `application` of the nodes that share theirs with another one.
 export function nest(nodes) {
-  const tagOf = ({tags}) => Object.entries(tags ?? {}).find(([key]) => APPLICATION.test(key))?.[1];
+  const tagOf = ({tags}) => Object.entries(tags ?? {}).find(([key]) => namesApplication(key))?.[1];
   const shared = ({members}) => {
     const [first, ...rest] = members.map(vport => tagOf(vport));
     return rest.every(name => name === first) && first;

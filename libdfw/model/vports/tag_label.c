@@ -34,7 +34,12 @@ const char *tag_label(struct arena *arena, const struct policy_vport *vport, con
 	return has_any ? label : NULL;
 }
 
+const char *const tag_application_keys[] = {"app", "application", NULL};
+
 bool tag_names_application(const char *key)
 {
-	return strcasecmp(key, "app") == 0 || strcasecmp(key, "application") == 0;
+	for (size_t i = 0; tag_application_keys[i]; i++)
+		if (strcasecmp(key, tag_application_keys[i]) == 0)
+			return true;
+	return false;
 }

@@ -14,8 +14,10 @@ const char *tag_label(struct arena *arena, const struct policy_vport *vport, con
 /* Returns the value of the tag whose key is the first `length` bytes of `key`, or NULL. */
 const char *tag_value(const struct policy_vport *vport, const char *key, size_t length);
 
-/* Whether a tag with this key names the application of its VM: "app" or "application", in any
- * case. The report, the map and suggestions group VMs by it. */
+/* The keys of the tags that name a VM's application, in lower case, up to a NULL. The report, the
+ * console and suggestions group VMs by them. */
+extern const char *const tag_application_keys[];
+/* Whether this is one of those keys, in any case. */
 bool tag_names_application(const char *key);
 
 #endif
