@@ -52,7 +52,8 @@ static void audit_command_line(const struct invocation *call, enum exit_status s
 		force = given_force(call);
 	if (force.checks)
 		json_object_set_new(words, "force", record_encode(force, &force));
-	snprintf(name, sizeof(name), "%s", call->command->name);
+	snprintf(name, sizeof(name), "%s",
+		 command_is_folded(call->command) ? call->command->operation : call->command->name);
 	if (strchr(name, ' '))
 		*strchr(name, ' ') = '-';
 	audited = audit_begin(name, &request);

@@ -430,7 +430,6 @@ int main(int argc, char **argv)
 						{"only-existing", 0, NULL, 'e'},
 						{"runs-anyway", 0, NULL, 'a'},
 						{"take-ownership", 0, NULL, 't'},
-						{"take-over", 0, NULL, 't'}, /* its name in 0.6 */
 						{"confined", 0, NULL, 'd'},
 						{"join", 0, NULL, JOIN},
 						{"ca", 0, NULL, CA},

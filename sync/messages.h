@@ -274,7 +274,7 @@ struct flow_record {
 	uint8_t scale[DFW_LEGS];
 	uint8_t leg_flags[DFW_LEGS];
 	uint8_t flags; /* enum flow_record_flag */
-	uint8_t start; /* enum dfw_flow_start; release 0.6 drops it, so no hash covers it */
+	uint8_t start; /* enum dfw_flow_start; no hash covers it */
 	/* share group: counts the flows that had this key; at most FLOW_INCARNATION_MAX */
 	uint64_t incarnation;
 	struct dfw_leg legs[DFW_LEGS];
@@ -410,7 +410,7 @@ struct host_info {
 	/* The head is no reason to pull: another host advertises it, or the reader has had it. */
 	uint8_t head_is_covered;
 	uint64_t version;      /* rises with each change, and orders reports and registry entries */
-	uint8_t reads_packed;  /* it reads log entries with packed members; release 0.7 does not */
+	uint8_t reads_packed;  /* release 0.8 packs long lists only if all hosts say so */
 	uint8_t has_inventory; /* release 0.8 has not */
 };
 

@@ -21,7 +21,8 @@ def defined():
             text = path.read_text()
             database = DATABASES.get(str(path), "state.db")
             found |= {("BPF maps", "".join(names)) for names in re.findall(MAP, text, re.M)}
-            found |= {("Tables of " + database, name) for name in re.findall(TABLE, text)}
+            found |= {("Tables of " + database, name) for name in re.findall(TABLE, text)
+                      if f"DROP TABLE {name};" not in text}
     return found
 
 

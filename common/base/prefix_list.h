@@ -93,7 +93,7 @@ int prefix_list_read(struct prefix_list *list, const json_t *json, size_t max);
 
 /* Returns a sorted list as malloc'd text, or NULL without memory. It is the densest packed form: a
  * '.' in place of the '/' sets the previous address to 0, and the differences then count prefixes
- * of that length. Release 0.7 cannot read it. */
+ * of that length. */
 char *prefix_list_pack(const struct prefix_list *list);
 /* Appends the items of either packed form, in their order. Returns 0, -ENOMEM, -E2BIG if there are
  * over `max`, or -EINVAL. */

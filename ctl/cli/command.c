@@ -63,6 +63,26 @@ const char *command_help(const struct command *command)
 	return operation->help;
 }
 
+bool command_is_folded(const struct command *command)
+{
+	return strstr(command->name, " --");
+}
+
+const struct command *folded_command(const struct command *command)
+{
+	for (size_t i = 0; i < nr_commands; i++)
+		if (command_in_group(commands[i], command->name) && command_is_folded(commands[i]))
+			return commands[i];
+	return NULL;
+}
+
+const char *folded_option(const struct command *command)
+{
+	const struct command *folded = folded_command(command);
+
+	return folded ? strstr(folded->name, "--") : NULL;
+}
+
 bool command_in_group(const struct command *command, const char *group)
 {
 	const size_t len = strlen(group);

@@ -184,20 +184,18 @@ const char *command_help(const struct command *command);
 bool command_in_group(const struct command *command, const char *group);
 /* Whether `word` is the first word of a two-word command. */
 bool is_command_group(const char *word);
+/* Whether an option of another command selects this one, as in `flow list --pairs`. */
+bool command_is_folded(const struct command *command);
+/* Returns the command that is folded into this one, or NULL. */
+const struct command *folded_command(const struct command *command);
+/* Returns the option that selects it, or NULL. */
+const char *folded_option(const struct command *command);
 
 /* Returns the command that a synonym stands for, or NULL: "vport", "rm" gives `vport del`. `group`
  * is "" for a first word. */
 const struct command *habit_command(const char *group, const char *word);
-/* Returns the spelling that the help gives for a command. It differs from the name if the command
- * is folded into another one as an option. */
-const char *command_spelling(const struct command *command);
-bool command_is_folded(const struct command *command);
-/* Returns the command that this option of `command` selects, or NULL. */
-const struct command *folded_command(const struct command *command, const char *option);
-/* Returns that option, or NULL if the command has none. */
-const char *folded_option(const struct command *command);
-/* Returns the present name of the option in the first `len` bytes of `name`, or NULL. */
-const char *renamed_option(const char *name, size_t len);
+/* Likewise for the option in the first `len` bytes of `name`. */
+const char *habit_option(const char *name, size_t len);
 /* Returns advice for a first word that is not a command of dfwctl, or NULL. */
 const char *habit_advice(const char *word);
 

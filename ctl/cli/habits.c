@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Words that operators type out of habit with other tools, or with earlier releases. */
+/* Words that operators type out of habit with other tools. */
 #include "ctl/cli/command.h"
 #include "common/base/util.h"
 
@@ -27,32 +27,11 @@ static const struct {
 	{"ban", "block"},	   {"unban", "unblock"},
 };
 
-/* The old spellings keep working, but neither the help nor the completion lists them. An old option
- * counts only if the command has no option of that name. */
+/* Shorter names of options. One counts only if the command has no option of that name. */
 static const struct {
-	const char *old;
-	const char *now;
-} spellings[] = {
-	{"flow find", "flow list --pairs"},
-	{"routed guard", "bridge guard --routed"},
-	{"routed open", "bridge open --routed"},
-	{"stage show", "policy show --staged"},
-	{"sync counters", "sync status --counters"},
-	{"uplink stats", "uplink list --counters"},
-	{"--accept", "--any-size"},
-	{"--before", "--until"},
-	{"--duration", "--for"},
-	{"--file", "--only-file"},
-	{"--filter", "--match"},
-	{"--group", "--oidc-group"},
-	{"--mode", "--hook"},
-	{"--out", "--output"},
-	{"--pcap", "--output"},
-	{"--reason", "--comment"},
-	{"--size", "--max-size"},
-	{"--trust", "--not-scanner"},
-	{"--write", "--output"},
-};
+	const char *typed;
+	const char *option;
+} short_options[] = {{"--group", "--oidc-group"}, {"--out", "--output"}};
 
 #define RULES_ARE_TEXT                                                                         \
 	"rules are lines of the policy, such as `ssh: allow in from any to web service ssh`; " \
@@ -96,6 +75,8 @@ const struct command *habit_command(const char *group, const char *word)
 
 	if (streq(group, "rule") && (streq(word, "list") || streq(word, "ls")))
 		return command_find("rules");
+	if (streq(group, "vm") && streq(word, "set"))
+		return command_find("vport set");
 	for (size_t i = 0; group[0] && i < ARRAY_SIZE(synonyms); i++) {
 		snprintf(name, sizeof(name), "%s %s", group, synonyms[i].word);
 		if (strcmp(word, synonyms[i].typed) == 0)
@@ -107,46 +88,12 @@ const struct command *habit_command(const char *group, const char *word)
 	return NULL;
 }
 
-const char *command_spelling(const struct command *command)
+const char *habit_option(const char *name, size_t len)
 {
-	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
-		if (streq(spellings[i].old, command->name))
-			return spellings[i].now;
-	return command->name;
-}
-
-bool command_is_folded(const struct command *command)
-{
-	return command_spelling(command) != command->name;
-}
-
-const struct command *folded_command(const struct command *command, const char *option)
-{
-	char typed[COMMAND_LEN];
-
-	snprintf(typed, sizeof(typed), "%s %s", command->name, option);
-	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
-		if (streq(spellings[i].now, typed))
-			return command_find(spellings[i].old);
-	return NULL;
-}
-
-const char *folded_option(const struct command *command)
-{
-	char start[COMMAND_LEN];
-
-	snprintf(start, sizeof(start), "%s --", command->name);
-	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
-		if (begins_with(spellings[i].now, start))
-			return strstr(spellings[i].now, "--");
-	return NULL;
-}
-
-const char *renamed_option(const char *name, size_t len)
-{
-	for (size_t i = 0; i < ARRAY_SIZE(spellings); i++)
-		if (strlen(spellings[i].old) == len && strncmp(spellings[i].old, name, len) == 0)
-			return spellings[i].now;
+	for (size_t i = 0; i < ARRAY_SIZE(short_options); i++)
+		if (strlen(short_options[i].typed) == len &&
+		    strncmp(short_options[i].typed, name, len) == 0)
+			return short_options[i].option;
 	return NULL;
 }
 

@@ -39,7 +39,7 @@ static void print_argument_synopsis(const struct argument_spec *argument)
 
 static void print_synopsis(const struct command *command)
 {
-	printf("dfwctl %s", command_spelling(command));
+	printf("dfwctl %s", command->name);
 	print_argument_synopsis(&command->argument);
 	print_argument_synopsis(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++)
@@ -87,8 +87,8 @@ static void print_command_usage(const struct command *command)
 	const struct argument_spec *argument = &command->argument;
 
 	print_synopsis(command);
-	if (folded_option(command))
-		print_synopsis(folded_command(command, folded_option(command)));
+	if (folded_command(command))
+		print_synopsis(folded_command(command));
 	if (command->details) {
 		putchar('\n');
 		print_wrapped(command->details);
@@ -106,12 +106,8 @@ static void print_command_usage(const struct command *command)
 
 static void print_group_usage(const char *group)
 {
-	char start[LINE_WIDTH];
-
-	snprintf(start, sizeof(start), "%s ", group);
 	for (size_t i = 0; i < nr_commands; i++)
-		if (command_in_group(commands[i], group) ||
-		    begins_with(command_spelling(commands[i]), start))
+		if (command_in_group(commands[i], group))
 			print_synopsis(commands[i]);
 }
 

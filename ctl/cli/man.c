@@ -144,7 +144,7 @@ static void print_shared_options(const struct help_topic *topic, const struct co
 	if (!nr)
 		return;
 	fputs("\nas for ", stdout);
-	print_man_line(command_spelling(earlier));
+	print_man_line(earlier->name);
 }
 
 /* Returns the command's operation, or a stand-in if it has none. Its `signature` describes the JSON
@@ -197,7 +197,7 @@ static void print_command(const struct help_topic *topic, const struct command *
 	const char *help = command_help(command);
 
 	printf(".SS \"dfwctl ");
-	print_man_text(command_spelling(command));
+	print_man_text(command->name);
 	man_argument_synopsis(&command->argument);
 	man_argument_synopsis(&command->more);
 	for (size_t i = 0; i < command->nr_options; i++) {

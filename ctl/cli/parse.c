@@ -213,10 +213,10 @@ static enum exit_status take_long(struct argv_parser *parser, const char *word)
 	const char *equals = strchr(word, '=');
 	size_t len = strcspn(word, "=");
 	const struct option_spec *spec = known_option(parser, word, len, '\0');
-	const char *renamed = renamed_option(word, len);
+	const char *habit = habit_option(word, len);
 
-	if (!spec && renamed)
-		spec = known_option(parser, renamed, strlen(renamed), '\0');
+	if (!spec && habit)
+		spec = known_option(parser, habit, strlen(habit), '\0');
 	if (!spec)
 		return unknown_option(parser, word);
 	if (equals && !spec->argument)
@@ -288,12 +288,11 @@ static enum exit_status take_argument(struct argv_parser *parser, const char *wo
 /* Looks ahead for an option that selects a folded command, since that one has other options. */
 static void select_folded_command(struct argv_parser *parser)
 {
-	for (int i = parser->next; i < parser->argc && !streq(parser->argv[i], "--"); i++) {
-		const struct command *folded =
-			folded_command(parser->call->command, parser->argv[i]);
+	const char *option = folded_option(parser->call->command);
 
-		if (folded) {
-			parser->call->command = folded;
+	for (int i = parser->next; i < parser->argc && !streq(parser->argv[i], "--"); i++) {
+		if (streq(parser->argv[i], option)) {
+			parser->call->command = folded_command(parser->call->command);
 			parser->selector = i;
 			return;
 		}

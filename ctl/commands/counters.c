@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* sync counters: the counters of dfwsyncd. */
+/* sync status --counters: the counters of dfwsyncd. */
 #include <inttypes.h>
 
 #include "ops/cluster/cluster_records.h"
@@ -54,7 +54,7 @@ static enum exit_status print_sync_counters(const struct invocation *call,
 RESULT_PRINTER(sync_counters, print_sync_counters);
 
 const struct command sync_counters_command = {
-	.name = "sync counters",
+	.name = "sync status --counters",
 	OPTIONS(host_options),
 	.help = "counters of dfwsyncd",
 	.operation = "sync-counters",

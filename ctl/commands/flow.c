@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The commands on active flows: `flow list`, `flow find` and `flow kill`. */
+/* The commands on active flows: `flow list`, `flow list --pairs` and `flow kill`. */
 #include "ops/flows/flows.h"
 #include "common/base/decimal.h"
 #include "ops/rpc/stream.h"
@@ -188,7 +188,7 @@ static const char *check_flow_state(const char *value)
 	return "is not a flow state, such as tcp-established or udp-new, nor a prefix of one";
 }
 
-/* ---- flow find ------------------------------------------------------------------------------- */
+/* ---- flow list --pairs ----------------------------------------------------------------------- */
 
 /* Adds the vport, the state and the rule of the flow at one end, which may be NULL. */
 static void add_end_cells(struct table *table, const struct active_flow *flow)
@@ -313,7 +313,7 @@ const struct command flow_list_command = {
 };
 
 const struct command flow_find_command = {
-	.name = "flow find",
+	.name = "flow list --pairs",
 	OPTIONS(flow_find_options),
 	.help = "flows of the whole cluster, both ends in one line",
 	.details = "An end that is no vport, or lacks the flow, is \"-\".",

@@ -367,7 +367,7 @@ static enum exit_status run_policy_show(const struct invocation *call)
 
 	if (status != EXIT_DONE)
 		return status;
-	if (streq(call->command->name, "stage show"))
+	if (streq(call->command->name, "policy show --staged"))
 		arguments.staged = true;
 	if (!call->json && !given(call, "--json-model"))
 		return show_text(call, &arena, &arguments);
@@ -642,7 +642,7 @@ const struct command policy_stage_command = {
 };
 
 const struct command stage_show_command = {
-	.name = "stage show",
+	.name = "policy show --staged",
 	OPTIONS(policy_show_options),
 	.help = "the policy of `policy stage`",
 	.operation = "policy-show",

@@ -135,7 +135,7 @@ static bool is_written(struct arena *arena, const struct vport_update *settings,
 	return true;
 }
 
-/* Release 0.7 has left to the operator what a guest's hook found empty, and has not marked that. */
+/* In a converted record, what a guest's hook finds empty is left to the operator. */
 static void omit_empty_settings(struct vport_update *settings)
 {
 	if (strings_size(settings->ips) == 0)

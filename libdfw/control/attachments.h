@@ -9,7 +9,7 @@
  *   JSON NUL STRING NUL STRING ...
  *
  * In the JSON, each attached string is replaced by "\u0000". A message without attachments is plain
- * JSON. That is all that passes between hosts, and all that a daemon of release 0.7 reads.
+ * JSON. That is all that passes between hosts.
  */
 
 #include <jansson.h>

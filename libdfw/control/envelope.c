@@ -30,7 +30,7 @@ static int decode_envelope(const struct value_type *type, const json_t *json, st
 
 	value_clear(type, envelope);
 	if (!json_is_object(json))
-		return fail(-EBADMSG, RPC_NOT_JSON);
+		return fail(-EBADMSG, "the message is not a JSON object");
 	r = value_decode(type, json, NULL, arena, envelope);
 	if (r < 0)
 		return fail(-EBADMSG, "the message is malformed: %s", failure_text(r));

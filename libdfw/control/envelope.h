@@ -39,8 +39,6 @@ RECORD_DECLARE(rpc_request, RPC_REQUEST_FIELDS);
 	F(u64, id, OPERATOR, "on the link: the id of the request")
 RECORD_DECLARE(rpc_reply, RPC_REPLY_FIELDS);
 
-#define RPC_NOT_JSON "the message is not a JSON object"
-
 /* Returns a request as JSON, a new reference. */
 json_t *rpc_request_encode(const struct rpc_request *request);
 /* Returns a reply as JSON, a new reference. */

@@ -384,16 +384,8 @@ static int exchange(const struct connection *to, const json_t *request, json_t *
 {
 	size_t bytes;
 	_cleanup_free_ char *text = attachments_dump(request, &bytes);
-	_cleanup_free_ char *plain = NULL;
-	const int r = exchange_text(to, text, bytes, reply);
 
-	if (r < 0 || strlen(text) == bytes ||
-	    !streq(json_string_value(json_object_get(*reply, "error")), RPC_NOT_JSON))
-		return r;
-	/* A daemon of release 0.7 reads no attachments. */
-	json_decref(TAKE_PTR(*reply));
-	plain = must_have(json_compact(request, &bytes));
-	return exchange_text(to, plain, bytes, reply);
+	return exchange_text(to, text, bytes, reply);
 }
 
 /* Returns when the daemon wrote its lock file, in nanoseconds, or 0. Unlike the pid, this tells two

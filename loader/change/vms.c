@@ -151,12 +151,11 @@ static bool covers_open_nic(const struct quarantine *quarantine, const struct vm
 	return false;
 }
 
-/* Any host can send a vport here, with the tag and the id of another's VM. So unless the tag
- * `is_trusted`, its quarantine closes no NIC that is open now. */
-static void keep_tag(struct vport_editor *editor, const struct vport *vport, bool is_trusted)
+/* Any host can send a vport here, with the tag and the id of another's VM. So the tag's
+ * quarantine closes no NIC that is open now. */
+static void keep_tag(struct vport_editor *editor, const struct vport *vport)
 {
 	struct quarantines *quarantines = &editor->quarantines;
-	const size_t max = is_trusted ? QUARANTINES_MAX : QUARANTINES_SHARED;
 	_cleanup_arena_ struct arena arena = {};
 	struct quarantine quarantine;
 	struct vm_nics known;
@@ -165,12 +164,12 @@ static void keep_tag(struct vport_editor *editor, const struct vport *vport, boo
 	if (!vport_has_operators_quarantine(vport) || editor->vports->restored)
 		return;
 	nic = vm_nic_of_spec(&arena, vport->spec);
-	if (quarantine_find(&quarantines->list, &nic) || quarantines->list.nr >= max)
+	if (quarantine_find(&quarantines->list, &nic) || quarantines->list.nr >= QUARANTINES_SHARED)
 		return;
 	known = vms_list_nics(editor, &arena, false);
 	quarantine = vms_new_quarantine(&arena, &known, &nic);
 	quarantine.reason = quarantine_tag_reason(spec_quarantine_tag(vport->spec));
-	if (!is_trusted && covers_open_nic(&quarantine, &known)) {
+	if (covers_open_nic(&quarantine, &known)) {
 		quarantine.nic = nic.id;
 		if (covers_open_nic(&quarantine, &known))
 			return;
@@ -187,13 +186,11 @@ int vms_open(struct vport_editor *editor)
 	struct vports *vports = editor->vports;
 	int r = state_get(editor->instance->db, SETTING_QUARANTINES, quarantine_list,
 			  &quarantines->arena, &quarantines->list);
-	/* Release 0.6 had no list, and its command has tagged one NIC to isolate a VM. */
-	const bool has_only_tags = r == -ENOENT;
 
-	if (r < 0 && !has_only_tags)
+	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "cannot read the quarantines");
 	for (size_t i = 0; i < vports->nr; i++)
-		keep_tag(editor, vports->list[i], has_only_tags);
+		keep_tag(editor, vports->list[i]);
 	for (size_t i = 0; i < vports->nr; i++) {
 		struct vport *vport = vports->list[i];
 
@@ -210,10 +207,6 @@ int vms_open(struct vport_editor *editor)
 		}
 	}
 	quarantines_save(quarantines, editor->instance->db);
-	/* From now on, tags are not trusted. */
-	if (has_only_tags && !quarantines->list.nr)
-		state_set(editor->instance->db, SETTING_QUARANTINES, quarantine_list,
-			  &quarantines->list);
 	return 0;
 }
 
@@ -223,7 +216,7 @@ void vms_turn(struct vport_editor *editor)
 
 	slot_set_foreach (&vports->news.unsent, slot)
 		if (!(vports->slots[slot]->config.flags & DFW_VPORT_HELD))
-			keep_tag(editor, vports->slots[slot], false);
+			keep_tag(editor, vports->slots[slot]);
 	if (editor->quarantines.untold)
 		quarantines_save(&editor->quarantines, editor->instance->db);
 }

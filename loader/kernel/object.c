@@ -159,8 +159,7 @@ static int refuse_layout(const char *instance, const struct dfw_layout *layout)
 	snprintf(why, sizeof(why),
 		 "is of layout version %u (dfwd %.44s), which this one, of version %u, "
 		 "cannot read%s",
-		 layout->version, layout->build, layout_version,
-		 is_too_old ? ": reboot, or upgrade to 0.7 first" : "");
+		 layout->version, layout->build, layout_version, is_too_old ? ": reboot" : "");
 	return refuse_pin(pin_path(instance, "layout", path), why, instance);
 }
 

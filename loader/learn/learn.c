@@ -184,7 +184,7 @@ static void tell_refusal(struct vport *vport, const struct claim *claim,
 			 const struct claim_decision *decision, struct event_record *event,
 			 char used_by[MAC_TEXT_LEN])
 {
-	char why[DFW_VPORT_NAME_LEN + 96];
+	char why[sizeof(decision->owner) + 96];
 
 	if (decision->is_reserved) {
 		log_refusal(vport, event->address, "it is in the group " POLICY_RESERVED);

@@ -67,7 +67,7 @@ struct claim {
 struct claim_decision {
 	enum claim_outcome outcome;
 	/* the other vport or the machine outside that has or had the address, or "" */
-	char owner[DFW_VPORT_NAME_LEN];
+	char owner[sizeof(POLICY_MACHINE) + DFW_VPORT_NAME_LEN];
 	bool owner_has_learned;
 	bool owner_is_sibling;
 	bool is_reserved;

@@ -96,7 +96,7 @@ static int check_lockout(const struct quarantine_job *job, bool on)
 	return lockout_check(&job->d->editor, &change);
 }
 
-/* Also true for the vports that release 0.6 has adopted, which only their names or a tag link. */
+/* Also true for vports without a VM, which only their names or a tag link. */
 static bool seems_same_vm(const struct quarantine_job *job, const struct vm_nic *first,
 			  const struct vm_nic *nic)
 {

@@ -13,6 +13,8 @@
 #define PLAIN_RECORD_FACTS 2048
 #define PLAIN_CLOCK_MAX	   (UINT32_MAX * INT64_C(1000))
 
+#define SETTING_FULL "inventory_full" /* as dfwsyncd has last said */
+
 struct intake {
 	struct vport_editor *editor;
 	struct db *db;
@@ -83,6 +85,15 @@ static void take_logged_record(struct intake *intake, const char *id, const stru
 	replace_record(intake, id, &present, &next, 0);
 }
 
+bool inventory_is_full(struct db *db)
+{
+	_cleanup_arena_ struct arena arena = {};
+	bool is_full = false;
+
+	state_get(db, SETTING_FULL, boolean, &arena, &is_full);
+	return is_full;
+}
+
 int inventory_take_logged(struct vport_editor *editor, struct arena *arena,
 			  const struct inventory_delivery *delivery, const char **error)
 {
@@ -102,6 +113,8 @@ int inventory_take_logged(struct vport_editor *editor, struct arena *arena,
 			facts_next_record(&rest, &logged);
 		take_logged_record(&intake, *id, &logged, delivery->is_whole);
 	}
+	if (r == 0 && delivery->is_full != inventory_is_full(intake.db))
+		state_set(intake.db, SETTING_FULL, boolean, &delivery->is_full);
 	if (r == 0)
 		r = db_commit(&transaction);
 	/* What the cluster has decided of machines takes effect even if it cannot be saved. */

@@ -11,6 +11,8 @@
 /* Takes records from the cluster log. *error is set if they are saved, but not all in force. */
 int inventory_take_logged(struct vport_editor *editor, struct arena *arena,
 			  const struct inventory_delivery *delivery, const char **error);
+/* Whether the cluster log would refuse a new record. */
+bool inventory_is_full(struct db *db);
 /* Takes facts from a host without the operator role, to bring them into the cluster log. It speaks
  * only for VMs that no other host has. The ids of the other records go to *refused. */
 int inventory_take_submitted(struct vport_editor *editor, struct arena *arena, const char *host,

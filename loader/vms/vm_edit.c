@@ -18,6 +18,7 @@
 #include "libdfw/store/vm_facts.h"
 #include "loader/outside/machines.h"
 #include "loader/realise/save.h"
+#include "loader/vms/inventory_intake.h"
 #include "loader/vms/vm_derive.h"
 #include "policy/language/model.h"
 
@@ -726,6 +727,8 @@ static int write_facts(const struct vm_edit *edit, struct fact_writer *writer)
 		saved_machine_write(writer, change);
 	if (!writer->nr_written)
 		return 0;
+	if (begins_records(edit) && !writer->is_alone && inventory_is_full(writer->db))
+		return fail_invalid(INVENTORY_IS_FULL);
 	if (begins_records(edit) && saved_facts_count(writer->db) > INVENTORY_RECORDS_MAX)
 		return fail_invalid("the inventory has room for %d records: see `dfwctl vm list "
 				    "--gone`, and run `dfwctl vm forget`",

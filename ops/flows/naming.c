@@ -90,7 +90,7 @@ int naming_each_selected(const char *instance, const struct vport_selection *sel
 	return r;
 }
 
-#define NAMING_KEY_LEN (DFW_VPORT_NAME_LEN + 24)
+#define NAMING_KEY_LEN (sizeof(POLICY_MACHINE) + DFW_VPORT_NAME_LEN + 24)
 
 /* Writes and returns a hash key: of an address space and an address, a VLAN and a vport, or a port
  * and a protocol. */

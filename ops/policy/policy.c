@@ -374,15 +374,7 @@ static int ask_to_try(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	asked.host = cluster.writer;
-	r = operation_invoke(policy_try, &asked, arena, update, result);
-	if (r != -ENOSYS)
-		return r;
-	/* A dfwd of release 0.7 lacks the operation. */
-	failure_forget();
-	if (asked.host)
-		return ask_to_try(context, arena, update, true, result);
-	*result = (struct policy_write_result){};
-	return 0;
+	return operation_invoke(policy_try, &asked, arena, update, result);
 }
 
 /* Has dfwd make the checks with which its write begins. */

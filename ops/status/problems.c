@@ -369,8 +369,8 @@ static void judge_identity(struct findings at, const struct member_status *host)
 			    time_text(expires, text));
 }
 
-/* The handshake does not tell the hosts of the release before it apart, so it admits them. */
-#define OLDEST_PEER_RELEASE "0.7"
+/* The handshake does not tell the hosts of earlier releases apart, so it admits them. */
+#define OLDEST_PEER_RELEASE "0.8"
 
 /* Judges a host that is not known to be down. */
 static void judge_living_host(struct findings at, const struct member_status *host)
@@ -389,8 +389,8 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 			    "its dfwd does not answer, so it receives no changes");
 	if (answered && strverscmp(host->health.version, OLDEST_PEER_RELEASE) < 0)
 		add_problem(at, PROBLEM_LAG,
-			    "its release %.20s is too old for this one, so it gets no quarantines: "
-			    "upgrade it to " OLDEST_PEER_RELEASE,
+			    "its release %.20s is too old for this one: upgrade it "
+			    "to " OLDEST_PEER_RELEASE,
 			    host->health.version);
 	if (host->behind)
 		add_problem(at, PROBLEM_LAG, "its policy differs from the cluster's%s%s",

@@ -31,9 +31,6 @@ static bool is_below(uint64_t sum, uint64_t other)
 static void add_progress(struct arena *arena, struct registry_progress *all, const char *host,
 			 const struct member_report *report)
 {
-	/* Release 0.6 reports neither number. */
-	if (!report->received.set)
-		return;
 	all->published += (uint64_t)report->published;
 	*list_push(arena, &all->hosts) =
 		(struct host_progress){host, (uint64_t)report->received.value};

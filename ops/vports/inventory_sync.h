@@ -21,10 +21,15 @@ RECORD_DECLARE(inventory_opening, INVENTORY_OPENING_FIELDS);
 RECORD_DECLARE(inventory_digest, INVENTORY_DIGEST_FIELDS);
 OPERATION_DECLARE(link_inventory_open, inventory_opening, inventory_digest);
 
-#define INVENTORY_DELIVERY_FIELDS(F)                                       \
-	F(string_list, records, OPERATOR, "their ids, sorted")             \
-	F(string, facts, OPERATOR, "all that the cluster log has of them") \
-	F(boolean, is_whole, OPERATOR, "the log is complete, so what it lacks is void")
+#define INVENTORY_IS_FULL                                                                       \
+	"the inventory has used up its share of the cluster log, and takes no new record: see " \
+	"`dfwctl vm list --gone`, and run `dfwctl vm forget` or `dfwctl machine del`"
+
+#define INVENTORY_DELIVERY_FIELDS(F)                                                    \
+	F(string_list, records, OPERATOR, "their ids, sorted")                          \
+	F(string, facts, OPERATOR, "all that the cluster log has of them")              \
+	F(boolean, is_whole, OPERATOR, "the log is complete, so what it lacks is void") \
+	F(boolean, is_full, OPERATOR, "the log takes no new record")
 RECORD_DECLARE(inventory_delivery, INVENTORY_DELIVERY_FIELDS);
 
 #define INVENTORY_RECEIPT_FIELDS(F) \

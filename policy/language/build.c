@@ -345,7 +345,7 @@ void build_pattern(struct parser *parser, const struct place *place, const char 
 			     "'" SHORT_WORD "' names no vport, it must be letters, digits and . _ "
 			     "- : with * for any letters and ? for one",
 			     pattern);
-	else if (!*name || strlen(pattern) >= DFW_VPORT_NAME_LEN)
+	else if (!*name || strlen(name) >= DFW_VPORT_NAME_LEN)
 		parser_error(parser, place, "the name of a vport is 1 to %d letters long",
 			     DFW_VPORT_NAME_LEN - 1);
 }

@@ -219,7 +219,8 @@ static void code_operand(struct model_codec *model, struct operand *operand)
 		/* fall through */
 	case OPERAND_VPORT:
 		code_text(codec, &operand->pattern);
-		codec_require(codec, strlen(operand->pattern) < DFW_VPORT_NAME_LEN);
+		codec_require(codec, strlen(operand->pattern) <
+					     strlen(POLICY_MACHINE) + DFW_VPORT_NAME_LEN);
 		break;
 	case OPERAND_NETWORK:
 		code_text(codec, &operand->pattern);

@@ -197,7 +197,7 @@ class Frames:
         daemon = Dfw(host, rules, deep | {"b": FLOWS["1k"]})
         daemon.guard()
         if mode:
-            daemon.ctl("uplink", "add", "up0", "--mode", mode)
+            daemon.ctl("uplink", "add", "up0", "--hook", mode)
         others = [self.draw(f"{way}{i}") for i in range(1, DRAWS)] if way == "tc" else []
         engine = {"tc": "dfw", "xdp": "dfw-xdp"}[way]
         said = {"tc": "dfw", "xdp": "dfw XDP"}[way]

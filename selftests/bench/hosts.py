@@ -58,7 +58,8 @@ def cost_of(change, rounds, fleets, idle):
 def wait_for_connections(fleet):
     """A host connects to another when it first has a message for it, at the latest a probe."""
     def peers(host):
-        return json.loads(host.ctl("-j", "sync", "counters", "--local"))["network"]["hellos_taken"]
+        counters = json.loads(host.ctl("-j", "sync", "status", "--counters", "--local"))
+        return counters["network"]["hellos_taken"]
 
     for host in fleet.hosts:
         until(f"host {host.name} has connected to all others",

@@ -109,7 +109,7 @@ static void test_vports(void)
 	TEST("uplinks are added, changed and removed")
 	{
 		CHECK(shows("-j uplink add up0", "{'name':'up0','mode':'auto'}"));
-		CHECK(does("uplink set up0 --mode generic"));
+		CHECK(does("uplink set up0 --hook generic"));
 		CHECK(shows("-j uplink list", "[{'name':'up0','attached':true,'hook':'generic'}]"));
 		CHECK(does("uplink del up0") && shows("-j uplink list", "[]"));
 	}
@@ -148,7 +148,7 @@ static void test_flows(void)
 		CHECK(selects("--state udp", "[{'dport':53}]"));
 		CHECK(selects("--rule ssh", "[{'dport':22}]"));
 		CHECK(fails("drops --vport nosuch", 2, "no vport"));
-		CHECK(shows("-j flow find --rule ssh", "[{'dport':22}]"));
+		CHECK(shows("-j flow list --pairs --rule ssh", "[{'dport':22}]"));
 		CHECK(selects("--older 1h", "[]"));
 		CHECK(selects("--younger 1h --sort bytes --most 2", "[{'dport':80},{'dport':53}]"));
 		CHECK(selects("--sort bytes --most 1", "[{'dport':80,'dst_name':'vm1'}]"));
@@ -374,11 +374,11 @@ static void test_uplink(void)
 	TEST("XDP drops denied packets, and leaves those of a flow to the bridge")
 	{
 		CHECK(enforces("r: allow in service tcp 7000\n") &&
-		      does("uplink add up0 --mode native"));
+		      does("uplink add up0 --hook native"));
 		CHECK(connects() && xdp_verdict(1, new_syn(7001)) == XDP_DROP);
 		CHECK(xdp_verdict(1, next_segment(true, 10)) == XDP_PASS);
 		CHECK(shows("-j uplink list", "[{'hook':'native','normal':1,'dropped':1}]"));
-		CHECK(shows("uplink stats up0", "undecided 1 "));
+		CHECK(shows("uplink list --counters up0", "undecided 1 "));
 		CHECK(does("uplink del up0") && !xdp_program());
 	}
 	TEST("XDP drops nothing on a device that is not on a bridge, and says so")
@@ -387,7 +387,7 @@ static void test_uplink(void)
 		const uint32_t bridge = uplink->bridge;
 
 		uplink->bridge = 0;
-		CHECK(shows("uplink add up0 --mode native", "XDP is suspended*not a port"));
+		CHECK(shows("uplink add up0 --hook native", "XDP is suspended*not a port"));
 		CHECK(xdp_verdict(1, new_syn(7001)) == XDP_PASS);
 		CHECK(shows("-j uplink list", "[{'blocker':'no-bridge'}]") &&
 		      does("uplink del up0"));

@@ -91,7 +91,7 @@ static void test_packets(void)
 	}
 	TEST("an uplink's XDP program drops nothing")
 	{
-		CHECK(does("uplink add up0 --mode generic"));
+		CHECK(does("uplink add up0 --hook generic"));
 		CHECK(xdp_verdict(2, new_syn(25)) == XDP_DROP);
 		CHECK(xdp_verdict(1, new_syn(25)) == XDP_PASS);
 		CHECK(does("uplink del up0"));

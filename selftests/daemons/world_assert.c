@@ -613,7 +613,7 @@ static void test_advice(void)
 	}
 	TEST("blocks are listed, with a reason in either spelling")
 	{
-		CHECK(does("block 192.0.2.1 --reason one") &&
+		CHECK(does("block 192.0.2.1 --comment one") &&
 		      does("block 192.0.2.2 --comment two"));
 		CHECK(shows("block list", "192.0.2.1*one*192.0.2.2*two"));
 		CHECK(does("unblock 192.0.2.1 192.0.2.2"));

@@ -61,7 +61,7 @@ int main(void)
 		CHECK_LT(count("instr(entry, 'pipeline')"), 33);
 		CHECK_EQ(count("instr(entry, '\"ann\"')"), 4);
 		CHECK(fails("audit --since 30d --match INC-1", 4, "all of pipeline*INC-1"));
-		CHECK(does("audit --since 1d") && does("audit --before 20d --since 400d"));
+		CHECK(does("audit --since 1d") && does("audit --until 20d --since 400d"));
 	}
 	return host_end();
 }

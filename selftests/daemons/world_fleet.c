@@ -23,7 +23,7 @@ static struct work work_done(void)
 		_cleanup_json_ json_t *json = NULL;
 
 		on(i);
-		CHECK(does("-j sync counters --local"));
+		CHECK(does("-j sync status --counters --local"));
 		json = json_within(printed);
 		sum.frames += json_number(json_object_get(json, "network"), "frames_sent");
 		sum.hellos += json_number(json_object_get(json, "network"), "hellos_sent");
@@ -173,7 +173,7 @@ int main(void)
 		syncd_start(0);
 		poll(NULL, 0, 5000);
 		on(0);
-		CHECK(does("-j sync counters --local"));
+		CHECK(does("-j sync status --counters --local"));
 		json = json_within(printed);
 		compared = json_number(json_object_get(json, "core"), "vports_compared");
 		printf("# comparisons: %lld\n", compared);
@@ -192,7 +192,7 @@ int main(void)
 	TEST("...and greets each connection at most once")
 	{
 		poll(NULL, 0, 5000);
-		CHECK(does("-j sync counters --local"));
+		CHECK(does("-j sync status --counters --local"));
 		CHECK(hellos_printed() > 0 && hellos_printed() <= HOSTS - 1);
 	}
 	return cluster_end();

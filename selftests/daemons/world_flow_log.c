@@ -189,10 +189,10 @@ static void test_counts(void)
 		CHECK(fails("flow history --vport nosuch", 2, "no vport") &&
 		      fails("flow history --from nosuch", 2, "no vport"));
 		CHECK(fails("flow history --port nosuch", 2, "not a service"));
-		CHECK(has_rows("--port 443 --since 2001-01-01 --before 2099-01-01", "{'flows':1}"));
-		CHECK(has_rows("--port 443 --before 2001-01-01T12:00", ""));
+		CHECK(has_rows("--port 443 --since 2001-01-01 --until 2099-01-01", "{'flows':1}"));
+		CHECK(has_rows("--port 443 --until 2001-01-01T12:00", ""));
 		CHECK(shows("drops --since 2001-01-01 --host h1", "telnet"));
-		CHECK(shows("-j drops --before 2001-01-01", "[]") &&
+		CHECK(shows("-j drops --until 2001-01-01", "[]") &&
 		      shows("-j drops --port 23 --host h2", "[]"));
 	}
 	TEST("a long-lived flow counts once, and its bytes when they pass; it keeps its host name")
@@ -210,7 +210,7 @@ static void test_counts(void)
 		CHECK(has_rows("--port 8443 --since 1m",
 			       "{'to':{'name':'api.example.org'},'flows':0,'bytes':100}"));
 		CHECK(has_rows("--port 8443", "{'flows':1,'bytes':220}"));
-		CHECK(has_rows("--port 8443 --since 1h --before 5m", "{'flows':1,'bytes':120}"));
+		CHECK(has_rows("--port 8443 --since 1h --until 5m", "{'flows':1,'bytes':120}"));
 	}
 }
 
@@ -655,8 +655,8 @@ static void test_gaps(void)
 		moves_clocks(600);
 		on(1);
 		CHECK(has_gaps("--since 1h", "{'reason':'off'}") && pauses_dfwd(1, ""));
-		CHECK(has_gaps("--since 1h --before 5m", "{'reason':'off'}"));
-		CHECK(has_gaps("--since 1h --before 30m", ""));
+		CHECK(has_gaps("--since 1h --until 5m", "{'reason':'off'}"));
+		CHECK(has_gaps("--since 1h --until 30m", ""));
 		CHECK(dry_run_shows(NEEDED, "", "incomplete: host h1: 6*was switched off (2"));
 	}
 	TEST("so does a time without dfwd, and a boot")

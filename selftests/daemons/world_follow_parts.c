@@ -174,7 +174,7 @@ static void test_views(void)
 	TEST("a host without a follower shows the part, its rules and its verdicts")
 	{
 		on(0);
-		CHECK(shows("policy show --file /dfw-follow/proxmox", "101.net0*7000"));
+		CHECK(shows("policy show --only-file /dfw-follow/proxmox", "101.net0*7000"));
 		CHECK(shows("-j policy show", "proxmox") && shows("rules", "proxmox/101.net0"));
 		CHECK(shows("trace --from g2 --to g1 7000", "proxmox/101.net0"));
 		CHECK(dfwctl("policy lint") <= 1 && !strstr(printed, "profile"));
@@ -325,7 +325,7 @@ static void test_faults(void)
 	{
 		CHECK(operator_does("apply --force --wait", clashing) && has_port(1, 0) &&
 		      opens(1, 23));
-		CHECK(shows("policy show --file /dfw-follow/other", "group others"));
+		CHECK(shows("policy show --only-file /dfw-follow/other", "group others"));
 		CHECK(dfwd_restarts() && has_port(1, 0));
 		poll(NULL, 0, 17000);
 		CHECK(fails("status", 1, "behind*proxmox"));

@@ -333,7 +333,7 @@ static void test_undo(void)
 		kernel_remove_device(host->taps[1]);
 		poll(NULL, 0, 2000);
 		CHECK(does("vport add one --dev tap101i0 --mac 02:00:00:00:77:01 --tag a=1"));
-		CHECK(follow("--setup --take-over", 0, ""));
+		CHECK(follow("--setup --take-ownership", 0, ""));
 		host->taps[1] = kernel_add_device("tap101i0");
 		CHECK(soon_shows("-j vport show 101", "{'attached': true}") &&
 		      follow("--undo", 0, ""));

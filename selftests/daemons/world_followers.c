@@ -394,7 +394,7 @@ static const char *describe_state(void)
 	status = json_within(printed);
 	CHECK(json_object_set(state, "guards", json_object_get(status, "guards")) == 0);
 	dump = json_dumps(state, JSON_SORT_KEYS);
-	dfwctl(text("policy show --file " FOLLOWED_FOLDER "%s", platform->reader->name));
+	dfwctl(text("policy show --only-file " FOLLOWED_FOLDER "%s", platform->reader->name));
 	return text("%zu vports: %s\n%s", json_array_size(vports), dump, printed);
 }
 

@@ -207,7 +207,7 @@ static void test_failing_closed(void)
 		CHECK(await_printed(block) == 0 && is_blocked_on_both(85));
 		world->clock_offset_s = 0;
 	}
-	TEST("neither a removal nor the end of a list in the form of release 0.7 overtakes the "
+	TEST("neither a removal nor the end of a list that is logged as text overtakes the "
 	     "list")
 	{
 		CHECK(does_at_first("block --replace 10.77.0.89"));

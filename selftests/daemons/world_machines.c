@@ -15,6 +15,8 @@
 #define SPREAD_MS 5000
 #define NAS	  50 /* the last byte of its address */
 
+#define LONGEST_NAME "nas-0123456789.0123456789.0123456789.0123456789.dc.corp.example"
+
 /* Port 80 is for the storage, 81 for the same application, 82 for vports, and 83 for all but the
  * lab. 84 is for selectors that must not mean a machine. */
 #define RULES                                                                  \
@@ -118,6 +120,20 @@ static void test_rules(void)
 		CHECK(does("machine set nas1 --tag role=nas,app=shop --force=lost-denial"));
 		CHECK(shows("machine set nas1 --tag app=shop,role=nas", "unchanged"));
 	}
+	TEST("it may have the longest name of a VM")
+	{
+		CHECK(does("machine add " LONGEST_NAME " --ip 10.77.0.54") && reaches(54, 1, 85));
+		CHECK(!reaches(54, 1, 86) && !reaches(54, 1, 87));
+		CHECK(enforces(RULES "tier more {\nallow in from vm " LONGEST_NAME
+				     " service tcp 86\n"
+				     "allow in from vport \"machine/" LONGEST_NAME
+				     "\" service tcp 87\n}\n"));
+		CHECK(dfwd_restarts() && reaches(54, 1, 86) && reaches(54, 1, 87));
+		CHECK(shows("trace --from " LONGEST_NAME " --to vm1 tcp 86",
+			    "machine/" LONGEST_NAME));
+		CHECK(shows("flow list", "machine/" LONGEST_NAME));
+		CHECK(does("machine del " LONGEST_NAME) && enforces(RULES));
+	}
 	TEST("it outlasts a restart")
 	{
 		CHECK(dfwd_restarts() && reaches(NAS, 1, 80));
@@ -151,7 +167,8 @@ static void test_refusals(void)
 		{"add x --ip 10.9.0.1 --ip 10.9.0.1", "given twice"},
 		{"add x --ip 10.9.0.1 --tag dfw-quarantine=yes", "belong to dfw itself"},
 		{"add x --ip 10.9.0.1 --network local/docker0", "only within a host"},
-		{"add x/y --ip 10.9.0.1", "a name begins with"},
+		{"add x/y --ip 10.9.0.1", "the name of a VM or machine has 1 to 63"},
+		{"add " LONGEST_NAME "z --ip 10.9.0.1", "the name of a VM or machine has 1 to 63"},
 		{"set nas1 --ip -10.77.0.50", "it needs 1 to 32 IP addresses"},
 		{"set nas1 --ip -10.9.0.1", "does not have the address"},
 		{"set nas1 --ip 10.9.0.1 --ip +10.9.0.2", "give either"},
@@ -166,6 +183,24 @@ static void test_refusals(void)
 				       "{'name':'y','ips':['10.77.0.1'],'place':'f:2'}]}"),
 			     "f:2: machine y: address"));
 		CHECK(shows("-j machine list", "[{'name':'nas1','ips':['10.77.0.50']}]"));
+	}
+	TEST("the API, and so the console, reads tags as dfwctl does")
+	{
+		CHECK(strstr(api_reply(USER_OPERATOR, "vm-set",
+				       "{'name':'vm1','tag_changes':{'a':'1;b=2'}}"),
+			     "more than one tag"));
+		CHECK(strstr(api_reply(USER_OPERATOR, "vm-set",
+				       "{'name':'vm1','tag_changes':{'a':'1,b=2'}}"),
+			     "more than one tag"));
+		CHECK(strstr(api_reply(USER_OPERATOR, "vm-set",
+				       "{'name':'vm1','tag_changes':{'env ':' prod'}}"),
+			     "without blanks"));
+		CHECK(strstr(api_reply(USER_OPERATOR, "vm-set",
+				       "{'name':'vm1','tag_changes':{'env':'a','env ':'b'}}"),
+			     "error"));
+		CHECK(strstr(api_reply(USER_OPERATOR, "machine-set",
+				       "{'name':'nas1','tag_changes':{'role':'NAS'}}"),
+			     "error"));
 	}
 	TEST("a vport that gets its address wins, and `status` says so")
 	{

@@ -91,8 +91,9 @@ static void test_tools(void)
 		struct conversation in = {.vm = 2, .peer = 1, .vm_port = 7000, .peer_port = 4000};
 
 		CHECK(segment(&out, false, TH_SYN, 0) && segment(&in, true, TH_SYN, 0));
-		CHECK(shows("-j flow find --port 4000", "[{'src_name':'vm1','destination':null},{'"
-							"dst_name':'vm2','source':null}]"));
+		CHECK(shows("-j flow list --pairs --port 4000",
+			    "[{'src_name':'vm1','destination':null},{'"
+			    "dst_name':'vm2','source':null}]"));
 	}
 	TEST("the dry run and a staged policy judge each packet in its network")
 	{

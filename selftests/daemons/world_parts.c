@@ -290,9 +290,10 @@ static void test_owners(void)
 			CHECK(i ? adds_vport(i + 1, "--tag site=1")
 				: does("vport set vm1 --tag site=1"));
 		}
-		CHECK(enforces(site(1)) && enforces(site(8)) && dfwctl("policy show --file acme"));
+		CHECK(enforces(site(1)) && enforces(site(8)) &&
+		      dfwctl("policy show --only-file acme"));
 		CHECK(does(DELEGATE_ACME) && does("token add bob --role editor --tier bolt"));
-		CHECK(shows("policy show --file acme", "8010") && all_open(8, 1, 1));
+		CHECK(shows("policy show --only-file acme", "8010") && all_open(8, 1, 1));
 		CHECK(does("policy rollback") && !strstr(printed, "warning") && all_open(1, 1, 1));
 		CHECK(owner_applies(ACME, tier_text(ACME, 2)) && enforces(site(2)));
 		CHECK(!strstr(printed, "warning") && all_open(2, 2, 1));
@@ -301,7 +302,7 @@ static void test_owners(void)
 	{
 		CHECK(shows("policy show", "8001*8011*8020") && !strstr(printed, "8010"));
 		CHECK(enforces(text("%s", printed)) && !strstr(printed, "warning"));
-		CHECK(shows("policy show --file acme", "8011") && all_open(2, 2, 1));
+		CHECK(shows("policy show --only-file acme", "8011") && all_open(2, 2, 1));
 		CHECK(writes(POLICY_FILE, site(2)) &&
 		      fails("policy apply " POLICY_FILE, 2, "8010"));
 		CHECK(does("policy rollback") && all_open(2, 2, 1));
@@ -440,7 +441,7 @@ static void test_delegation(void)
 		CHECK(all_open(1, 1, 1) && soon_shows("stage report", "8012"));
 		CHECK(shows("policy apply --dry-run " POLICY_FILE, "8012"));
 		CHECK(does("stage promote") && all_open(1, 4, 1));
-		CHECK(shows("policy show --file acme", "8012"));
+		CHECK(shows("policy show --only-file acme", "8012"));
 		CHECK(does("policy rollback") && all_open(1, 1, 1));
 	}
 	TEST("a change from before the delegation is rolled back with the part, not in vain")

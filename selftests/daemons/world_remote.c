@@ -158,7 +158,7 @@ static void test_questions(void)
 		on(2);
 		CHECK(shows("-j flow list --host h1",
 			    "[{'vport':'vm2','sport':4000,'host':'h1'}]"));
-		CHECK(shows("-j flow find --port 4000",
+		CHECK(shows("-j flow list --pairs --port 4000",
 			    "[{'source':null,'destination':{'vport':'vm2','host':'h1'}}]"));
 		CHECK(soon_shows("-j drops --port 23", "[{'host':'h1','src':'10.77.0.21'}]"));
 		CHECK(shows("rules vm2", "default/all allow 3 120 1 "));

@@ -96,8 +96,9 @@ static void test_help(void)
 	{
 		CHECK(shows("--help", "status *vport add *help --all") && fits_screen(printed));
 		CHECK(shows("help --all", "status *vport add *--json*Exit status: 0 done"));
-		CHECK(!strstr(printed, "flow find"));
-		CHECK(shows("flow find --help", "flow list --pairs"));
+		CHECK(!strstr(printed, "flow list --pairs"));
+		CHECK(shows("flow list --pairs --help", "flow list --pairs"));
+		CHECK(fails("flow find", 2, "unknown command"));
 		CHECK(shows("bridge guard --help x --routed", "bridge guard --routed IF"));
 		CHECK(!strstr(printed, "bridge guard BR"));
 		CHECK(shows("help --all", "Vports, see*vport add *Uplinks, see*uplink add "));
@@ -111,19 +112,9 @@ static void test_help(void)
 		CHECK(fails("help nosuch", 2, "unknown command 'nosuch'"));
 		CHECK(fails("migrate stop x", 2, "migrate rollback NAME"));
 	}
-	TEST("an option's old name is accepted, but not listed")
+	TEST("an option's shorter name is accepted, but not listed")
 	{
-		static const char *const lines[][3] = {
-			{"feed update", "--accept", ""},  {"policy show", "--file", "x"},
-			{"top", "--filter", "x"},	  {"token add", "--group", "x"},
-			{"uplink add", "--mode", "auto"}, {"policy suggest", "--trust", "x"}};
-
-		for (size_t i = 0; i < ARRAY_SIZE(lines); i++) {
-			_cleanup_free_ char *line =
-				host_text("%s --help %s %s", lines[i][0], lines[i][1], lines[i][2]);
-
-			CHECK(does(line) && !strstr(printed, lines[i][1]));
-		}
+		CHECK(does("token add --help --group x") && !strstr(printed, "--group"));
 	}
 }
 

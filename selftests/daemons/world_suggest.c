@@ -513,7 +513,7 @@ static void test_lint(void)
 		CHECK(!admits(3, 2, 808));
 		CHECK(does("vport set vm2 --mode monitor"));
 		CHECK(records(&(struct connection){3, 2, 808}));
-		CHECK(applies_suggestion("--only ehr --trust vm3"));
+		CHECK(applies_suggestion("--only ehr --not-scanner vm3"));
 		CHECK(does("vport set vm2 --mode enforce"));
 		CHECK(admits(3, 2, 808));
 		CHECK(!admits(3, 2, 809));
@@ -708,7 +708,7 @@ int main(int argc, char **argv)
 			CHECK(reaches(OUTSIDER, 1, port));
 		CHECK(shows("policy suggest", "# Scanner, no rule: 10.77.0.20") &&
 		      !strstr(printed, "tcp 7777"));
-		CHECK(shows("policy suggest --trust 10.77.0.20",
+		CHECK(shows("policy suggest --not-scanner 10.77.0.20",
 			    "# Unanswered, no rule: 10.77.0.20*tcp 7777"));
 	}
 	TEST("the traffic of a deleted vport counts for the others with its tags")

@@ -179,7 +179,7 @@ static void read_state(void)
 	command("rules");
 	command("rules vm2");
 	command("flow list");
-	command("flow find --port 5432");
+	command("flow list --pairs --port 5432");
 	command("flow history");
 	command("drops");
 	command("trace --from vm1 --to vm2 tcp 5432");
@@ -201,7 +201,7 @@ static void change_policy(void)
 	command("policy suggest --from-flows");
 	change("policy stage " SECOND_POLICY);
 	command("stage report");
-	command("stage show");
+	command("policy show --staged");
 	change("stage discard");
 	change("policy stage " SECOND_POLICY);
 	change("stage promote --confirm 10m");
@@ -250,14 +250,14 @@ static void change_vports(void)
 static void change_hosts(void)
 {
 	command("uplink add later0 --host h2");
-	command("uplink set later0 --mode generic --host h2");
+	command("uplink set later0 --hook generic --host h2");
 	command("uplink list");
-	command("uplink stats later0 --host h2");
+	command("uplink list --counters later0 --host h2");
 	command("uplink del later0 --host h2");
 	command("bridge guard later1 --trust later0 --host h2");
 	command("bridge open later1 --host h2");
-	command("routed guard later* --host h2");
-	command("routed open later* --host h2");
+	command("bridge guard --routed later* --host h2");
+	command("bridge open --routed later* --host h2");
 	change("token add ann --role editor --tier shop");
 	command("token list");
 	change("token revoke ann");
@@ -320,12 +320,12 @@ static void select_traffic(void)
 	command("flow list --state tcp-syn");
 	command("flow list --younger 1s");
 	command("flow list --min-rate 1100");
-	command("flow find --service postgresql");
-	command("flow find --addr 10.77.0.21 --numeric");
+	command("flow list --pairs --service postgresql");
+	command("flow list --pairs --addr 10.77.0.21 --numeric");
 	command("drops --rule telnet --numeric");
 	command("drops --since 1h --vport vm1 --last 1 --verbose");
 	command("drops --since 1s");
-	command("drops --vport vm1 --pcap " CAPTURE);
+	command("drops --vport vm1 --output " CAPTURE);
 	CHECK(!reaches(22, 1, 23));
 	command("rules --unused 1s");
 	command("rules vm2 --hits");
@@ -427,7 +427,7 @@ static void watch(const char *options)
 /* Captures on h0, while packets pass and are dropped on h1. */
 static void capture(const char *options)
 {
-	_cleanup_free_ char *words = host_text("capture --duration 3s %s", options);
+	_cleanup_free_ char *words = host_text("capture --for 3s %s", options);
 	const pid_t capturer = spawn_words("dfwctl", words, PRINTED_FILE);
 
 	poll(NULL, 0, 1500);
@@ -448,8 +448,8 @@ static void capture_packets(void)
 	command("capture --vport nobody -w " CAPTURE);
 	command("capture --rule no/such -w " CAPTURE);
 	command("capture --vport vm2 -w " CAPTURE " tcp port");
-	command("capture --vport vm2 --duration 2d -w " CAPTURE);
-	command("capture --vport vm2 --size 17G -w " CAPTURE);
+	command("capture --vport vm2 --for 2d -w " CAPTURE);
+	command("capture --vport vm2 --max-size 17G -w " CAPTURE);
 	command("capture -w " CAPTURE);
 }
 
@@ -471,7 +471,7 @@ static void edit_rules(void)
 	command("policy confirm");
 	command("stage discard");
 	command("policy history 2");
-	command("policy show 1 --file nosuch");
+	command("policy show 1 --only-file nosuch");
 }
 
 static void edit_members(void)
@@ -546,7 +546,7 @@ static void mistype(void)
 		"vport set vm1 --tag a=1 --tag +b=2",
 		"vport set vm1 --tag a",
 		"vport set vm1 --mode off",
-		"uplink add up0 --mode no",
+		"uplink add up0 --hook no",
 		"uplink set up0",
 		"status --wait 1.2.3",
 	};

@@ -22,7 +22,7 @@ all_start() {
         saying on c systemctl enable --now dfwd@second dfwsyncd@second
 }
 scenario "all programs start" all_start
-scenario "XDP filters on the uplinks" each_host runs uplink add up0 --mode native
+scenario "XDP filters on the uplinks" each_host runs uplink add up0 --hook native
 
 RULES=0
 all_work() {

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A cluster of release 0.7.0 is upgraded to this tree under traffic, host by host. In between, it is
+# A cluster of release 0.8.0 is upgraded to this tree under traffic, host by host. In between, it is
 # operated from both sides, and a VM migrates between them with its flows and DNS names.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
@@ -10,8 +10,8 @@ DNSMASQ=$(command -v dnsmasq || echo /usr/sbin/dnsmasq)
 [[ -x $DNSMASQ ]] || skip_all "no dnsmasq"
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD ]]; then
-    [[ -n $(release 0.7.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.7.0)" -O0) || { it "release 0.7.0 builds" false; exit 1; }
+    [[ -n $(release 0.8.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.8.0)" -O0) || { it "release 0.8.0 builds" false; exit 1; }
 fi
 
 INVITE=--operator
@@ -96,7 +96,7 @@ begin() {
         talk three "${VM[1]}" "${VM_IP[3]}" 7000 && resolves && enforces &&
         runs b backup "$TMP/backup-b"
 }
-must "a cluster of 0.7.0 has connections, a resolved name and a block" begin
+must "a cluster of 0.8.0 has connections, a resolved name and a block" begin
 
 # ---- operating a mixed cluster -------------------------------------------------------------------
 
@@ -123,8 +123,8 @@ quarantines() {
 }
 asks() {
     local words
-    is_green "$1" && soon_prints vm2 "$1" flow find --port 7000 &&
-        soon_prints vm3 "$1" flow find --port 7000 || return 1
+    is_green "$1" && soon_prints vm2 "$1" flow list --pairs --port 7000 &&
+        soon_prints vm3 "$1" flow list --pairs --port 7000 || return 1
     for words in "status --drift" "cluster status" "vport list" "vport show vm2" "vport show vm3" \
         "rules --hits" stats drops "policy history" "trace --from vm2 --to vm3 7000" \
         "policy apply --dry-run $TMP/policy-$1.dfw" "flow kill --everywhere --port 9"; do
@@ -142,7 +142,9 @@ operates() {
     it "...and queries all hosts, whose status is green" asks "$1"
 }
 # revokes HOST: host a invites and revokes it, and both releases then refuse it.
-counts_revoked() { ctl_on "$1" -j sync counters | jq -e '[.. | .revoked? | numbers] | add > 0'; }
+counts_revoked() {
+    ctl_on "$1" -j sync status --counters | jq -e '[.. | .revoked? | numbers] | add > 0'
+}
 revokes() {
     local host
     rises "$1" && cluster_join a "$1" && meet a b c "$1" &&
@@ -192,7 +194,7 @@ restores() {
     stops b && rm -r "${HOST_STATE[b]}" && runs b restore "$TMP/backup-b" && rises b &&
         meet a b c && enforces
 }
-must "it is restored from its backup of 0.7.0" restores
+must "it is restored from its backup of 0.8.0" restores
 operates b "under an old writer, the new host"
 operates c "an old host"
 must "a VM migrates to the new host, with its connections and its names" moves a b

@@ -550,7 +550,7 @@ rolls_part_back() {
         view "policy?tab=history" && press "eve in front" td &&
         press "Review a rollback" && shows "newly blocked" .panel &&
         press "Roll back to generation" && shows "on 3 hosts" &&
-        ctl_on a policy show --file front >"$TMP/out" && grep -q 7003 "$TMP/out" &&
+        ctl_on a policy show --only-file front >"$TMP/out" && grep -q 7003 "$TMP/out" &&
         not grep -q 7004 "$TMP/out"
 }
 it "an operator rolls a tenant's part back from its row of the history" rolls_part_back

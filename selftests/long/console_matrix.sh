@@ -72,7 +72,8 @@ usual_calls() {
 site_up() {
     local i
     cluster_up a && ctl_on a bridge guard br0 --trust up0 >/dev/null &&
-        ctl_on a routed guard m0 --trust m0 >/dev/null && many_taps "${HOST_SPACE[a]}" 1 121 &&
+        ctl_on a bridge guard --routed m0 --trust m0 >/dev/null &&
+        many_taps "${HOST_SPACE[a]}" 1 121 &&
         site_rules | apply_on a --wait 60 || return 1
     for i in "${!APPS[@]}"; do
         vport_of $((2 * i + 1)) "${APPS[i]}" web && vport_of $((2 * i + 2)) "${APPS[i]}" db

@@ -33,7 +33,7 @@ begin() {
         mac=02:00:00:01:${id:0:2}:${id:2}
         guest $id "$mac" $id
         echo "$id --dev tap${id}i0 --mac $mac --profile pve --tag dfw-follow=proxmox" \
-            "--tag dfw-id=$id.net0"
+            "--tag dfw-id=$id.net0 --vm-id proxmox/$id"
     done | sed -n "1,$((MOST - 3))p" >"$TMP/list"
     ctl vport apply "$TMP/list" >"$TMP/out" 2>&1 || because "$(tail -n 3 "$TMP/out")"
 }

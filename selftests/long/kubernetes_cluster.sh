@@ -66,9 +66,10 @@ traces() {
 it "trace judges both ends, by name and by address" traces
 finds_flow() {
     connects web "$DB" &&
-        prints "$ID:web.*$FOUNDER.*$ID:db.*$OTHER" nodes dfwctl "$OTHER" flow find --port 5432
+        prints "$ID:web.*$FOUNDER.*$ID:db.*$OTHER" \
+            nodes dfwctl "$OTHER" flow list --pairs --port 5432
 }
-it "flow find names both pods and their nodes" soon finds_flow
+it "flow list --pairs names both pods and their nodes" soon finds_flow
 # brakes NODE: from there, a block and a quarantine hold on the server's node
 brakes() {
     connects control "$DB" && saying nodes dfwctl "$1" block 192.0.2.254 --force &&

@@ -205,7 +205,7 @@ it "a namespace's label lets a pod forward others' packets, and its replacement"
 # applies NODE TEXT
 applies() { nodes dfwctl "$1" policy apply - --wait <<<"$2"; }
 suggestion() {
-    suggest() { nodes dfwctl node1 policy suggest --by vport --trust "$ID:stranger"; }
+    suggest() { nodes dfwctl node1 policy suggest --by vport --not-scanner "$ID:stranger"; }
     soon prints 'allow from .*stranger.* to .*open' suggest &&
         saying applies node1 "$(suggest 2>/dev/null)" && connects stranger "$OPEN" &&
         not connects meshed "$OPEN" && saying nodes dfwctl node1 policy rollback &&

@@ -114,6 +114,13 @@ share_machines() {
         has_machines a '{"nas": {"b": "2"}}' && has_machines b '{"nas": {"b": "2"}}'
 }
 it "either host changes the machines outside of both" share_machines
+LONG_NAME=$(printf 'n%.0s' {1..63})
+substitutes_name() {
+    runs a machine add "$LONG_NAME" --ip 10.20.0.3 --tag c=3 &&
+        shows b 'any(.ips == ["10.20.0.3"] and .tags.c == "3")' machine list &&
+        runs a machine del "$LONG_NAME" && has_machines b '{"nas": {"b": "2"}}'
+}
+it "the old host knows a machine whose name is too long for it" substitutes_name
 has_left() { shows "$1" 'all(.name != "gone")' vport list; }
 changes_gone() {
     runs a vport add gone "${GONE[@]}" && shows a '.tags == {"x": "1", "y": "1"}' vm show gone &&

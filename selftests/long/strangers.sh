@@ -57,7 +57,7 @@ load() {
     sleep "$2"
     echo $((($(ticks "$1") - before) * 100 / $2 / $(getconf CLK_TCK)))
 }
-counted() { ctl_on "$1" -j sync counters | jq -r --arg c "$2" '.network[$c]'; }
+counted() { ctl_on "$1" -j sync status --counters | jq -r --arg c "$2" '.network[$c]'; }
 # floods HOW PLANE [more]: at hosts a and b; ends with flood_ends. A real stranger has its own
 # machine, so the flood gets only spare CPU time.
 FLOODS=()
@@ -163,7 +163,7 @@ joins() {
         because "$(ctl_on a -j cluster status | jq -c '[.hosts[] | .host + ":" + .state]')" ||
         return 1
     echo "# after $((SECONDS - began)) s; host a: $(files a) files, $(in_kb a \
-            VmRSS) KiB, $(ctl_on a -j sync counters |
+            VmRSS) KiB, $(ctl_on a -j sync status --counters |
         jq -c '.network | {unauthenticated_refused, unauthenticated_expired, connections_refused}')"
 }
 it "...a new host joins" joins
@@ -210,9 +210,9 @@ stolen() {
     until_true 30 sees a c alive ||
         because "host a does not see it: $(ctl_on a cluster status | grep 10.99.0.3)" || return 1
     # shellcheck disable=SC2317
-    crowded() { (($(ctl_on "$1" -j sync counters | jq .core.crowded) > 0)); }
+    crowded() { (($(ctl_on "$1" -j sync status --counters | jq .core.crowded) > 0)); }
     until_true 30 crowded a && until_true 30 crowded b ||
-        because "nothing is refused: $(ctl_on a -j sync counters | jq -c .core)"
+        because "nothing is refused: $(ctl_on a -j sync status --counters | jq -c .core)"
 }
 must "a stolen member sends nonsense: vports with invalid names, and endless members" stolen
 unharmed() {
@@ -232,7 +232,7 @@ unharmed() {
             because "the logs of host $host are too long" || return 1
     done
     echo "# dfwsyncd of host a: $(in_kb a VmRSS) KiB, $(ctl_on a -j cluster status |
-        jq '.hosts | length') hosts; refused: $(ctl_on a -j sync counters |
+        jq '.hosts | length') hosts; refused: $(ctl_on a -j sync status --counters |
         jq -c '.core | {crowded}')"
     decides
 }

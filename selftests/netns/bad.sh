@@ -207,7 +207,7 @@ full() {
     unchanged refuses 1 "space" ctl policy apply "$TMP/other.dfw" &&
         unchanged refuses 1 "space" ctl vport add vm8 --dev nosuch0 --mac 02:00:00:00:77:08 \
             --ip 10.77.0.8 &&
-        same_uplinks refuses 1 "space" ctl uplink set up0 --mode generic &&
+        same_uplinks refuses 1 "space" ctl uplink set up0 --hook generic &&
         same_uplinks refuses 1 "space" ctl uplink del up0 &&
         same_uplinks refuses 1 "space" ctl uplink add nosuch0 && still
     local r=$?
@@ -223,7 +223,7 @@ same_uplinks() {
 }
 it "a full disk: a policy, a vport, an uplink are refused, enforcement stays" full
 room() {
-    ctl uplink set up0 --mode generic >/dev/null && hooked up0 generic &&
+    ctl uplink set up0 --hook generic >/dev/null && hooked up0 generic &&
         ctl uplink del up0 >/dev/null && [[ $(ctl -j uplink list) == "[]" ]] &&
         ctl policy apply "$TMP/other.dfw" >/dev/null && opens "$WIRE" "${VM_IP[1]}" 7001 &&
         apply_open 7000

@@ -26,7 +26,7 @@ doctor_warns() {
 # The rule for the node's own traffic keeps conntrack at work.
 begin() {
     mkdir -p "$TMP"/pve/{nodes/n1,firewall} && host_up && vm_up 1 && dfwd_start &&
-        saying ctl routed guard 'routed*' &&
+        saying ctl bridge guard --routed 'routed*' &&
         in_host sysctl -qw "${SETTINGS[0]}=1" "${SETTINGS[1]}=1" "${SETTINGS[2]}=0" &&
         in_host iptables -A INPUT -m conntrack --ctstate INVALID -j DROP &&
         listen "${VM[1]}" 80 && talk old "$WIRE" "${VM_IP[1]}" 80

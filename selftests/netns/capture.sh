@@ -135,10 +135,10 @@ EOC
 it "monitor mode shows in the verdict, and the packet of a trace is not captured" monitored
 at_xdp() {
     drops_early() {
-        in_wire "${HELPER[@]}" flood 7002 50 && ctl_on b -j uplink stats --local |
+        in_wire "${HELPER[@]}" flood 7002 50 && ctl_on b -j uplink list --counters --local |
             jq -e '[.[].outcomes[] | select(.outcome == "dropped") | .frames] | add > 0'
     }
-    saying ctl_on b uplink add up0 --mode generic && until_true 30 drops_early &&
+    saying ctl_on b uplink add up0 --hook generic && until_true 30 drops_early &&
         starts xdp near --vport vm1 udp dst port 7002 && drops_early >/dev/null && stops xdp &&
         has_packets xdp 50 && saying ctl_on b uplink del up0
 }
@@ -147,9 +147,9 @@ it "XDP leaves the drops of a captured vport to the capture" at_xdp
 # ---- Limits and losses ---------------------------------------------------------------------------
 
 limits() {
-    starts size near --vport vm1 --size 10K udp dst port 7002 &&
+    starts size near --vport vm1 --max-size 10K udp dst port 7002 &&
         starts short near --vport vm1 --snaplen 60 -c 20 udp dst port 7002 &&
-        starts timed near --vport vm2 --duration 1s && in_wire "${HELPER[@]}" flood 7002 20 &&
+        starts timed near --vport vm2 --for 1s && in_wire "${HELPER[@]}" flood 7002 20 &&
         ends size 0 "size limit" && has_packets size 7 && ends timed 0 "time limit" &&
         ends short 0 "count limit" && has_packets short 20 && (($(stat -c %s short) < 5000)) &&
         saying tcpdump -r - <timed
@@ -190,7 +190,7 @@ sustained() {
         ! is_child "${CAPTURES[long]}"
     }
     # A dfwctl that waits for a processor behind the flood would lose its lease on the capture.
-    starts long near --vport vm1 --size 40M udp && saying renice -15 "${CAPTURES[long]}" &&
+    starts long near --vport vm1 --max-size 40M udp && saying renice -15 "${CAPTURES[long]}" &&
         until_true 120 floods &&
         ends long 0 "size limit" && rm long
 }

@@ -156,7 +156,7 @@ driver() {
     in_vm 1 ethtool -K eth0 gro on
     ip -n "$WIRE" addr add 10.77.0.99/24 dev w0
     ip -n "$WIRE" addr add fd77::99/64 dev w0 nodad
-    policy on && ctl uplink add up0 --mode native >/dev/null && until_true 30 hooked up0 native &&
+    policy on && ctl uplink add up0 --hook native >/dev/null && until_true 30 hooked up0 native &&
         talks live
 }
 it "XDP on the uplink" under_flood driver

@@ -170,14 +170,14 @@ it "rollback is a generation of all hosts too, history is the same everywhere" r
 
 must "a connection between VMs of two hosts" talk web "${VM[1]}" "${VM_IP[2]}" 5432
 found() {
-    ctl_on c -j flow find --addr "${VM_IP[2]}" --port 5432 |
+    ctl_on c -j flow list --pairs --addr "${VM_IP[2]}" --port 5432 |
         jq -e '[.[] | select(.source.vport == "vm1" and .source.host == "a" and
                 .destination.vport == "vm2" and .destination.host == "b" and
                 .source.state == "tcp-established")] | length == 1' \
             >/dev/null ||
-        because "$(ctl_on c flow find --addr "${VM_IP[2]}" --port 5432)"
+        because "$(ctl_on c flow list --pairs --addr "${VM_IP[2]}" --port 5432)"
 }
-it "flow find, asked on a third host, shows both ends of a flow in one line" found
+it "flow list --pairs, asked on a third host, shows both ends of a flow in one line" found
 foretold() {
     grep -v web-db: "$TMP/policy-a.dfw" >"$TMP/then.dfw"
     ctl_on a -j policy apply --dry-run "$TMP/then.dfw" >"$TMP/diff" 2>&1 &&

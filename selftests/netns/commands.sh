@@ -76,7 +76,7 @@ scenario() {
     reads rules vm2
     reads flow list
     reads flow list --vport vm2
-    reads flow find --port 5432
+    reads flow list --pairs --port 5432
     reads flow history
     reads drops
     reads trace --from vm1 --to vm2 udp 5432
@@ -105,7 +105,7 @@ scenario() {
 
     changes policy stage two.dfw
     reads stage report
-    reads stage show
+    reads policy show --staged
     ONLY='map(.discarded) | unique' changes stage discard
     changes policy stage two.dfw
     applies stage promote --confirm 10m
@@ -123,14 +123,14 @@ scenario() {
     changes vport apply vports
     changes vport del spare
     changes uplink add later0 @3
-    changes uplink set later0 --mode generic @3
+    changes uplink set later0 --hook generic @3
     reads uplink list
-    reads uplink stats later0 @3
+    reads uplink list --counters later0 @3
     changes uplink del later0 @3
     changes bridge guard later1 --trust up0 @3
     changes bridge open later1 @3
-    changes routed guard 'later*' @3
-    changes routed open 'later*' @3
+    changes bridge guard --routed 'later*' @3
+    changes bridge open --routed 'later*' @3
     hits=$(all_hits)
     for n in 1 2 3; do
         changes vport del "vm$n"
@@ -365,7 +365,7 @@ flow kill --vport vm2
 block 192.0.2.1 --host b
 uplink add later0 --host b
 bridge guard later1 --host b
-routed open later1 --host b
+bridge open --routed later1 --host b
 migrate activate vm2 --host a
 cluster takeover --host b
 shutdown --detach --host b
@@ -425,7 +425,7 @@ vport on tap3
 bridge list
 cluster status
 sync status --host a
-sync counters --host a
+sync status --counters --host a
 migrate prepare vm3 --to b
 migrate status vm3
 migrate start vm3

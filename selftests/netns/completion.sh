@@ -27,7 +27,7 @@ uplink set x --hook g|generic
 vport set x --mode m|monitor
 flow list --proto ud|udp udplite
 drops --reason defa|default
-block --reason defa|
+block --comment defa|
 import n|nft nsx
 import nft n|:files
 policy apply --wait 5 x|:files

@@ -28,7 +28,7 @@ ATTACHED='any(.name == $name and .attached)' ON_DEVICE='any(.dev == $name)' \
     UNGUARDED='.unguarded | any(.device == $name)' COUNTED='any(.uplink == $name)'
 as_uplink() {
     rename up0 "$1" && ctl uplink add -- "$1" >/dev/null && says "$ATTACHED" "$2" uplink list &&
-        says "$COUNTED" "$2" uplink stats -- "$1" && ctl uplink del -- "$2" >/dev/null &&
+        says "$COUNTED" "$2" uplink list --counters -- "$1" && ctl uplink del -- "$2" >/dev/null &&
         rename "$1" up0
 }
 as_device() {

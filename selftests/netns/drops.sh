@@ -114,11 +114,11 @@ claims() {
 it "...but not its claim to a router's address, or to another vport's" claims
 
 pcap() {
-    ctl drops --port 22 --pcap "$TMP/drops.pcapng" || return 1
+    ctl drops --port 22 --output "$TMP/drops.pcapng" || return 1
     tcpdump -nr "$TMP/drops.pcapng" >"$TMP/dump" 2>&1
     grep -q "$WIRE_IP.* > ${VM_IP[1]}.22: Flags \[S\]" "$TMP/dump" || because "$(cat "$TMP/dump")"
 }
-it "--pcap writes the packets for Wireshark and tcpdump" pcap
+it "--output writes the packets for Wireshark and tcpdump" pcap
 
 again() {
     local before

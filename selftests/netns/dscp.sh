@@ -42,7 +42,7 @@ from_json() { applies json && both_families && says "dscp 46, 8-9" rules vm1; }
 it "...also by a policy in JSON" from_json
 in_xdp() {
     applies all || return 1
-    in_wire ethtool -K w0 tx off >/dev/null && runs a uplink add up0 --mode native || return 1
+    in_wire ethtool -K w0 tx off >/dev/null && runs a uplink add up0 --hook native || return 1
     soon_grows up0 xdp dropped only_marked "${VM_IP[1]}" &&
         soon_grows up0 xdp dropped only_marked "${VM_IP6[1]}" &&
         runs a uplink del up0 && runs a flow kill --vport vm1

@@ -44,7 +44,7 @@ bad_downloads() {
         keeps "20 to 1 entries" 192.0.2.1 && keeps "20 to 99 entries" 192.0.2.{1..99} &&
         keeps "IPv4 addresses" 192.0.2.{1..19} 128.0.0.0/1 &&
         keeps "IPv6" 192.0.2.{1..19} 2000::/3 && keeps "vport vm1" 192.0.2.{1..19} "${VM_IP[1]}" &&
-        refuses 1 "vport vm1" ctl_on a feed update --accept && stopped
+        refuses 1 "vport vm1" ctl_on a feed update --any-size && stopped
 }
 it "a bad download keeps the last list" bad_downloads
 reported() {

@@ -114,7 +114,7 @@ in_vm 1 ethtool -K eth0 gro on
 in_wire ethtool -K w0 tx off >/dev/null
 in_wire ip link set w0 xdpdrv object "$TOOLS/inject.bpf.o" program swallow_answers
 driver() {
-    ctl uplink add up0 --mode native >/dev/null && until_true 30 hooked up0 native && talks in &&
+    ctl uplink add up0 --hook native >/dev/null && until_true 30 hooked up0 native && talks in &&
         talks other
 }
 must "XDP on the uplink" driver

@@ -13,7 +13,7 @@ founded() {
     cluster_hosts a && host_rise a &&
         apply_on a <<<'default allow # https://ann:hunter2@example.org/list' &&
         runs vport add vm1 --dev tap1 --mac 02:00:00:00:78:01 --ip 10.78.0.1 &&
-        runs block 192.0.2.1 --reason '=A("b,c");@d' && runs block 192.0.2.2 &&
+        runs block 192.0.2.1 --comment '=A("b,c");@d' && runs block 192.0.2.2 &&
         cluster_init a && host_die a && host_rise a && until_true 30 runs block 192.0.2.3
 }
 must "a host blocks addresses, and then founds a cluster" founded
@@ -43,7 +43,7 @@ dated() {
     local earlier
     earlier=$(date -d '10 minutes ago' "$1")
     runs audit --since "$earlier" && printed 192.0.2.2 &&
-        says_no 192.0.2.2 ctl_on a audit --before "$earlier"
+        says_no 192.0.2.2 ctl_on a audit --until "$earlier"
 }
 it "a date is in local time" dated '+%F %R'
 it "...or names its zone" dated -Iseconds

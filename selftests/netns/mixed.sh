@@ -66,7 +66,7 @@ must "one host is upgraded, and stays in the cluster" upgrades b 7001 7002
 # asks HOST VPORT: HOST asks the other one, which has VPORT.
 asks() {
     runs "$1" rules "$2" && grep -q mixed/ "$TMP/out" && runs "$1" rules --hits &&
-        runs "$1" flow find --port 7000 && grep -q "$2" "$TMP/out" && runs "$1" drops &&
+        runs "$1" flow list --pairs --port 7000 && grep -q "$2" "$TMP/out" && runs "$1" drops &&
         runs "$1" trace --from vm2 --to vm1 7000 && runs "$1" status --drift &&
         runs "$1" cluster status && runs "$1" migrate status "$2" &&
         runs "$1" flow kill --everywhere --port 9 && runs "$1" policy stage "$TMP/policy-a.dfw" &&

@@ -152,10 +152,10 @@ it "beta's db moves with its network and its connection" moves
 
 xdp_drops() {
     knocks_at "${VM[3]}" "$DB" "$1"
-    says 'any(.hook == "xdp" and any(.outcomes[]; .outcome == "dropped"))' b uplink stats
+    says 'any(.hook == "xdp" and any(.outcomes[]; .outcome == "dropped"))' b uplink list --counters
 }
 uplink() {
-    in_vm 3 ethtool -K eth0 tx off >/dev/null && runs b uplink add up1 --mode native &&
+    in_vm 3 ethtool -K eth0 tx off >/dev/null && runs b uplink add up1 --hook native &&
         talk fast "${VM[3]}" "$DB" 7001 && until_true 30 xdp_drops 7000 &&
         closed "${VM[3]}" "$DB" 7000 && runs a vport set vm3 --tag app=web &&
         until_true 30 opens "${VM[3]}" "$DB" 7000 && runs a vport set vm3 --tag app=desktop

@@ -96,7 +96,7 @@ overtaken() {
 includes() {
     printf '%s\n' '# main' 'include "7000"' >"$TMP/main"
     says . policy apply "$TMP/main" && EDITOR="sed -i s/7000/7001/" says . policy edit 7000 &&
-        shows "$TMP/7001" --file 7000 && shows "$TMP/main" --file main &&
+        shows "$TMP/7001" --only-file 7000 && shows "$TMP/main" --only-file main &&
         says . policy apply "$TMP/7000"
 }
 # in_status PATTERN COMMANDS...: `status` fails until all hosts have reported the last change.
@@ -113,7 +113,7 @@ promoted() {
         in_status "^staged policy .*/7001" "$@" && shows "$TMP/7001" --staged &&
         says "rolled back in 1h unless" stage promote --confirm 1h &&
         in_status "^unconfirmed .* will be rolled back in" "$@" &&
-        refuses 1 "no policy is staged" ctl_on b stage show &&
+        refuses 1 "no policy is staged" ctl_on b policy show --staged &&
         refuses 2 "is awaiting confirmation" ctl_on b rule add drop out &&
         says "rolled back in 1s unless" rule add drop out --confirm 1s &&
         in_status "not confirmed: the policy of generation $before is active" "$@" &&

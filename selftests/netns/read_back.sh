@@ -63,7 +63,7 @@ filtered() {
         on b ip link show up0 | grep -q xdp && closed "$WIRE" "${VM_IP[1]}" 80
 }
 guest() {
-    vm_on b 1 && listen "${VM[1]}" 80 && ctl_on b uplink add up0 --mode generic >/dev/null &&
+    vm_on b 1 && listen "${VM[1]}" 80 && ctl_on b uplink add up0 --hook generic >/dev/null &&
         filtered
 }
 must "a vport enforces, and an uplink is attached" guest

@@ -116,7 +116,7 @@ captures() {
         watched ctl_on a trace --to vm1 --pcap "$TMP/drops.pcap"
 }
 recorded() {
-    ctl_on a drops --port 81 --pcap "$TMP/drops.pcapng" &&
+    ctl_on a drops --port 81 --output "$TMP/drops.pcapng" &&
         tcpdump -nr "$TMP/drops.pcapng" | grep -q .
 }
 it "captures in both formats" captures

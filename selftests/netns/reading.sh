@@ -39,14 +39,16 @@ it "vport show knows another host's vport" everywhere '^device +tap2' vport show
 it "flow list has its flows, by name" everywhere '^vm2 +tcp +in +vm1:[0-9]+ +vm2:shop ' \
     flow list --vport vm2
 it "...and by number with -n" everywhere " ${VM_IP[1]}:[0-9]+ +${VM_IP[2]}:7000 " flow list -n
-it "flow find joins the ends" everywhere 'vm1:[0-9]+ +vm2:shop +vm1@a .* vm2@b ' flow find
+it "flow list --pairs joins the ends" \
+    everywhere 'vm1:[0-9]+ +vm2:shop +vm1@a .* vm2@b ' flow list --pairs
 it "drops has names" everywhere '^b .* vm1:[0-9]+ +vm2:ssh +default' drops --from vm1 --port ssh
 it "trace follows a packet over two other hosts" everywhere '^vm2@b, to the VM' \
     trace --from vm3 --to vm2 shop
 it "rules reads its rules" everywhere '^in +0 +app/open +allow +[1-9]' rules vm2
 uplinks() {
     ctl_on b uplink add up0 >/dev/null && says a '^b +up0 +attached' uplink list &&
-        says a '"host":"b"' -j uplink stats up0 && refuses 2 "no uplink" ctl_on a uplink stats up1
+        says a '"host":"b"' -j uplink list --counters up0 &&
+        refuses 2 "no uplink" ctl_on a uplink list --counters up1
 }
 it "uplink list and stats show the uplinks of other hosts" uplinks
 
@@ -106,8 +108,8 @@ alone() {
     says a ready status && ! grep -q dfwsyncd "$TMP/out" && syncd_end_on a KILL &&
         ! ctl_on a status >"$TMP/out" && grep -q 'dfwsyncd-down: .*does not run' "$TMP/out" &&
         says a '^vm1 .* vm2:shop ' flow list --vport vm1 || return 1
-    for command in "vport list" "flow list" "flow find" "drops --all" rules "status --drift" \
-        "trace --from vm1 --to vm2 shop"; do
+    for command in "vport list" "flow list" "flow list --pairs" "drops --all" rules \
+        "status --drift" "trace --from vm1 --to vm2 shop"; do
         # shellcheck disable=SC2086
         refuses 4 "other hosts are missing" ctl_on a $command && [[ -s $TMP/out ]] ||
             because "$command: $(cat "$TMP/err")" || return 1

@@ -154,8 +154,8 @@ expiry() {
         jq 'del(.invitation.expires)' late >forged &&
         refuses 1 "does not answer" ctl_on d cluster join forged \
             --address "${HOST_ADDRESS[d]}" || return 1
-    refused() { ctl_on a -j sync counters | jq -e ".network.revoked > $1" >/dev/null; }
-    until_true 30 refused "$(ctl_on a -j sync counters | jq .network.revoked)" &&
+    refused() { ctl_on a -j sync status --counters | jq -e ".network.revoked > $1" >/dev/null; }
+    until_true 30 refused "$(ctl_on a -j sync status --counters | jq .network.revoked)" &&
         status_is a '.hosts | length == 3' && runs d cluster leave &&
         runs a cluster invite d --out late
 }

@@ -21,7 +21,7 @@ must "two hosts are one cluster, two VMs are on one of them" begin
 must "a server" listen "${VM[2]}" 7000
 
 in_kb() { awk '$1 == "VmRSS:" { print $2 }' "/proc/${SYNCD_PIDS[$1]}/status"; }
-counted() { ctl_on "$1" -j sync counters | jq -r --arg c "$2" '.network[$c]'; }
+counted() { ctl_on "$1" -j sync status --counters | jq -r --arg c "$2" '.network[$c]'; }
 # Keeps opening connections that live for three seconds.
 churn() {
     # shellcheck disable=SC2016
@@ -53,7 +53,7 @@ ask_b() {
     local i
     for ((i = 0; i < 3; i++)); do
         timeout 5 nsenter --net="/run/netns/${HOST_SPACE[a]}" "$DFWCTL" -i "${HOST_INSTANCE[a]}" \
-            flow find --port 7000 >/dev/null 2>&1 &
+            flow list --pairs --port 7000 >/dev/null 2>&1 &
         PIDS+=("$!")
         disown "$!"
     done

@@ -17,10 +17,10 @@ listen "${VM[1]}" 7000 && listen "${VM[2]}" 7000 && listen "$WIRE" 7000 || exit 
 # ---- the commands --------------------------------------------------------------------------------
 
 it "no uplink: the list is empty" test "$(ctl -j uplink list)" == "[]"
-it "a wrong mode is refused" unchanged refuses 2 "mode" ctl uplink add up0 --mode fast
+it "a wrong mode is refused" unchanged refuses 2 "hook" ctl uplink add up0 --hook fast
 it "a wrong name is refused" unchanged refuses 2 "not a valid device name" ctl uplink add up/0
 it "an uplink that is not there cannot be changed" refuses 2 "no uplink" ctl uplink set up0 \
-    --mode native
+    --hook native
 it "...nor removed" refuses 2 "no uplink" ctl uplink del up0
 it "a vport's device cannot be an uplink" \
     unchanged refuses 2 "belongs to vport vm1" ctl uplink add tap1
@@ -56,11 +56,11 @@ program() { in_host ip -j link show up0 | jq '.[0].xdp.prog.id // 0'; }
 strips() { in_host ethtool -k up0 | awk '$1 == "rx-vlan-offload:" { print $2 }'; }
 native() {
     [[ $(strips) == on ]] || because "rx-vlan-offload: $(strips)" || return 1
-    ctl uplink set up0 --mode native >/dev/null && hooked up0 native && (($(program) > 0)) ||
+    ctl uplink set up0 --hook native >/dev/null && hooked up0 native && (($(program) > 0)) ||
         because "$(ctl uplink list)" || return 1
     [[ $(strips) == off ]] || because "rx-vlan-offload: $(strips): tags that XDP does not see"
 }
-must "--mode native: a program at the driver, which sees VLAN tags" native
+must "--hook native: a program at the driver, which sees VLAN tags" native
 it "connections of all kinds go on" both_talk
 flood() {
     in_wire /usr/bin/python3 -c '
@@ -138,20 +138,20 @@ returns() {
 }
 it "a device that goes and comes back gets the XDP program again" returns
 generic() {
-    ctl uplink set up0 --mode generic >/dev/null && hooked up0 generic && talks in && talks out &&
+    ctl uplink set up0 --hook generic >/dev/null && hooked up0 generic && talks in && talks out &&
         denied
 }
-it "--mode generic: XDP works on skbs" generic
+it "--hook generic: XDP works on skbs" generic
 foreign() {
-    ctl uplink set up0 --mode auto >/dev/null || return 1
+    ctl uplink set up0 --hook auto >/dev/null || return 1
     clang-19 -O2 -target bpf -x c -c -o "$TMP/pass.o" - \
         <<<'__attribute__((section("xdp"), used)) int pass(void *c) { return 2; }' &&
         in_host ip link set up0 xdpdrv obj "$TMP/pass.o" sec xdp ||
         because "cannot attach a program" || return 1
-    refuses 1,2 "another XDP program" ctl uplink set up0 --mode native && hooked up0 tc &&
+    refuses 1,2 "another XDP program" ctl uplink set up0 --hook native && hooked up0 tc &&
         talks in || return 1
     in_host ip link set up0 xdpdrv off
-    ctl uplink set up0 --mode native >/dev/null && hooked up0 native && talks in
+    ctl uplink set up0 --hook native >/dev/null && hooked up0 native && talks in
 }
 it "a foreign XDP program that does not share the device is left alone" foreign
 deleted() {

@@ -184,7 +184,7 @@ it "a stream to the VM too, over IPv6" gro
 
 native() {
     in_wire ethtool -K w0 tx off >/dev/null
-    ctl uplink add up0 --mode native >/dev/null && opened && out && stopped && rejected &&
+    ctl uplink add up0 --hook native >/dev/null && opened && out && stopped && rejected &&
         udp_in && udp_out && ctl uplink del up0 >/dev/null && in_wire ethtool -K w0 tx on >/dev/null
 }
 it "with XDP at the uplink's driver, the VM's traffic is decided as before" native

@@ -437,7 +437,7 @@ flows() {
 
 # ways FROM HOOK WAY: frames; FROM is an uplink, and HOOK is xdp
 ways() {
-    ctl -j uplink stats | jq --arg f "$1" --arg h "$2" --arg w "$3" \
+    ctl -j uplink list --counters | jq --arg f "$1" --arg h "$2" --arg w "$3" \
         '[.[] | select(.uplink == $f and .hook == $h) |
             .outcomes[] | select(.outcome == $w) | .frames] | add // 0' | as_number
 }
@@ -448,7 +448,7 @@ grows() {
     before=$(ways "$from" "$hook" "$way")
     "$@" || return 1
     after=$(ways "$from" "$hook" "$way")
-    ((after > before)) || because "$from $hook $way: still $after; $(ctl uplink stats)"
+    ((after > before)) || because "$from $hook $way: still $after; $(ctl uplink list --counters)"
 }
 stays() {
     local from=$1 hook=$2 way=$3 before after
@@ -469,7 +469,7 @@ soon_grows() {
     }
     before=$(ways "$1" "$2" "$3")
     until_true 30 grown_or_failed "$@" ||
-        because "$1 $2 $3: still $before; $(ctl uplink stats)" || return 1
+        because "$1 $2 $3: still $before; $(ctl uplink list --counters)" || return 1
     return "$status"
 }
 # hooked UPLINK HOOK

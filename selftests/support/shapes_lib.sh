@@ -289,12 +289,12 @@ in_hairpin_mode() { behind_nat "$1" && h link set "tap$1" type bridge_slave hair
 also_hairpin() { probe filtered "${VM[1]}" "${VM[1]}" "${PUBLIC[@]}"; }
 
 shape_routed() {
-    CABLE=tap PLUG=by_route GUARD=(routed guard 'tap*') TRUST=()
+    CABLE=tap PLUG=by_route GUARD=(bridge guard --routed 'tap*') TRUST=()
     h link del br0 && router_up
 }
 also_routed() {
-    refuses 1,2 "neither a device's name" ctl routed guard 't?p*' &&
-        refuses 1,2 "add --trust lo" ctl routed guard 'l*' && restored ruleset &&
+    refuses 1,2 "neither a device's name" ctl bridge guard --routed 't?p*' &&
+        refuses 1,2 "add --trust lo" ctl bridge guard --routed 'l*' && restored ruleset &&
         without_dfwd boots && until_true 30 names '[["tap3", true]]' && filters
 }
 # Acts as dfw-guard.service after a boot, when all devices are in the default group. The host itself

@@ -152,7 +152,8 @@ shop_close() {
 shop_guards() {
     local host
     for host in a b c; do
-        { ctl_on $host bridge guard br0 --trust up0 && ctl_on $host routed guard m0 --trust m0; } \
+        { ctl_on $host bridge guard br0 --trust up0 &&
+            ctl_on $host bridge guard --routed m0 --trust m0; } \
             >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
     done
 }

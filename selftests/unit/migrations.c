@@ -6,12 +6,14 @@
 
 #include "selftests/unit/check.h"
 #include "common/base/file.h"
+#include "common/base/hash.h"
 #include "common/base/log.h"
 #include "libdfw/store/state_db.h"
 #include "libdfw/store/sync_db.h"
 #include "loader/flowlog/database.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/vm_facts.h"
+#include "libdfw/store/vports.h"
 
 #define RELEASE "selftests/data/releases/0.8.0"
 
@@ -203,6 +205,37 @@ static void test_obsolete_limit(void)
 	}
 }
 
+/* Gives the guest's first NIC the form of release 0.7, and its second that of 0.6. */
+static void test_old_vports(void)
+{
+	struct db_format first = state_db_format;
+	_cleanup_spec_ struct vport_spec *marked = NULL, *bare = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_db_ struct db *db = NULL;
+	struct vm_record record;
+	char path[PATH_MAX];
+
+	first.migrations = NULL;
+	db_remove(path_in(folder, "state.db", path));
+	CHECK_EQ(db_open(released("state.db", path), &first, &db), 0);
+	db_run(db,
+	       "UPDATE vports SET entry = json_set(json_remove(entry, '$.record'),"
+	       " '$.tags.dfw-kept', ?) WHERE handle = 'shop'",
+	       DB_TEXT(arena_printf(&arena, "%x", (unsigned int)hash_bytes(0, "zone", 4))));
+	db_run(db, "UPDATE vports SET entry = json_remove(entry, '$.record', '$.vm_id')"
+		   " WHERE handle = 'shop:1'");
+	db_close(&db);
+	CHECK_EQ(db_open(path, &state_db_format, &db), 0);
+	if (!CHECK(store_get_vport(db, "shop", &marked) == 0 &&
+		   store_get_vport(db, "shop:1", &bare) == 0 && marked && bare))
+		return;
+	record = vm_record_of(&arena, marked);
+	CHECK(record.converted && streq(vm_record_get(&record, "tags.zone"), "pci"));
+	CHECK(!vm_record_get(&record, "tags.env"));
+	CHECK(!tags_get(marked->tags, marked->nr_tags, "dfw-kept"));
+	CHECK(streq(bare->vm_id, "proxmox/101"));
+}
+
 int main(void)
 {
 	log_set_level(LOG_CRIT);
@@ -215,6 +248,10 @@ int main(void)
 	}
 	test_release();
 	test_obsolete_limit();
+	TEST("a followed vport from before 0.8 gets its VM's id, and keeps the operator's tags")
+	{
+		test_old_vports();
+	}
 	directory_remove(folder);
 	return check_done();
 }

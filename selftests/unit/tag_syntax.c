@@ -63,13 +63,6 @@ static void test_syntax(void)
 		CHECK(is_refused("env=pr\nod", "control character"));
 		CHECK(is_refused("env=pr\xf6", "UTF-8"));
 	}
-	TEST("two keys that differ only in their blanks are one")
-	{
-		struct string_entry tags[] = {{"env", "a"}, {"env ", "b"}};
-
-		CHECK_EQ(tags_parse(&arena, &(struct string_map){tags, .nr = 1}), 0);
-		CHECK_EQ(tags_parse(&arena, &(struct string_map){tags, .nr = 2}), -EINVAL);
-	}
 }
 
 static void test_look_alikes(const struct tag_spellings *spellings)

@@ -119,10 +119,6 @@ static void check_sample(const struct sample *sample)
 	CHECK(vport_to_json(id, 7, (struct slice){previous, nr_previous}, &read) == 0);
 	CHECK(json_equal(read, description));
 	CHECK(vport_from_json(description, value, &nr) == 0);
-	/* The empty field `vm` tells this release from 0.6, whose bytes the samples have. */
-	CHECK(!vport_attribute((struct slice){value, nr}, VPORT_WIRE_VM).bad);
-	json_object_del(description, "vm");
-	CHECK_EQ(vport_from_json(description, value, &nr), 0);
 	CHECK(same_attributes(value, nr, previous, nr_previous));
 }
 

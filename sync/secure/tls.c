@@ -20,7 +20,6 @@ struct tls {
 	enum tls_role role;
 	bool complete;
 	struct tls_parameters own, peer;
-	bool peer_is_too_old;
 	struct reader in;
 	struct writer *out;
 };
@@ -57,7 +56,7 @@ static int send_parameters(gnutls_session_t session, gnutls_buffer_t extension)
 	put_u32(&writer, tls->own.incarnation);
 	put_u64(&writer, tls->own.trust_bundle);
 	put_text(&writer, tls->own.address);
-	put_slice(&writer, (struct slice){.bytes = bytes}); /* unused, but 0.6 expects it */
+	put_slice(&writer, (struct slice){.bytes = bytes}); /* reserved */
 	put_u64(&writer, tls->own.trust_hash);
 	return gnutls_buffer_append_data(extension, bytes, writer_used(&writer));
 }
@@ -74,7 +73,6 @@ static int receive_parameters(gnutls_session_t session, const unsigned char *byt
 	get_u64(&reader, &tls->peer.trust_bundle);
 	get_text(&reader, tls->peer.address);
 	get_slice(&reader, &unused);
-	tls->peer_is_too_old = !reader.bad && !reader_left(&reader);
 	get_u64(&reader, &tls->peer.trust_hash);
 	if (reader.bad)
 		return GNUTLS_E_RECEIVED_ILLEGAL_EXTENSION;
@@ -138,8 +136,6 @@ int tls_exchange(struct tls *tls, struct slice in, struct writer *out)
 	reader_init(&tls->in, in.bytes, in.nr);
 	tls->out = out;
 	r = gnutls_handshake(tls->session);
-	if (tls->peer_is_too_old)
-		return -EPROTONOSUPPORT;
 	if (r == GNUTLS_E_PK_SIG_VERIFY_FAILED)
 		return -EBADE;
 	if ((r < 0 && r != GNUTLS_E_AGAIN) || out->full || (in.nr && !tls->peer.index))

@@ -31,8 +31,7 @@ struct tls *tls_new(enum tls_role role, const struct identity *identity,
 void tls_free(struct tls *tls);
 
 /* Reads the peer's flight, and writes ours. A client begins with an empty `in`. Returns 0, -EBADE
- * if the peer lacks the key of its certificate, -EPROTONOSUPPORT if its release is older than 0.6,
- * or -EPROTO. An error ends the handshake. */
+ * if the peer lacks the key of its certificate, or -EPROTO. An error ends the handshake. */
 int tls_exchange(struct tls *tls, struct slice in, struct writer *out);
 /* The parameters in the peer's first flight. Only tls_finish() proves them authentic. */
 const struct tls_parameters *tls_peer(const struct tls *tls);

@@ -122,7 +122,7 @@ const struct command bridge_list_command = {
 };
 
 const struct command routed_guard_command = {
-	.name = "routed guard",
+	.name = "bridge guard --routed",
 	.argument = ROUTED_ARGUMENT,
 	OPTIONS(bridge_options),
 	.details = "The equivalent of `bridge guard` for guest devices that are not attached to a "
@@ -133,7 +133,7 @@ const struct command routed_guard_command = {
 };
 
 const struct command routed_open_command = {
-	.name = "routed open",
+	.name = "bridge open --routed",
 	.argument = ROUTED_ARGUMENT,
 	OPTIONS(host_options),
 	.operation = "routed-open",

@@ -162,7 +162,7 @@ const struct command uplink_list_command = {
 };
 
 const struct command uplink_stats_command = {
-	.name = "uplink stats",
+	.name = "uplink list --counters",
 	.argument = DEVICE_ARGUMENT("IF", "the uplink (all uplinks)", .optional = true),
 	OPTIONS(host_options),
 	.help = "what XDP has done with frames, and why",

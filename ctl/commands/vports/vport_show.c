@@ -276,9 +276,7 @@ static enum exit_status print_details(const struct invocation *call,
 	if (status->steering_tag)
 		table_line(table, "VLAN tag", COLOR_NONE, "%u", status->steering_tag);
 	if (local->slot.set) {
-		/* Release 0.6 does not tell the live flows apart. */
-		const long long live =
-			local->live_flows.set ? local->live_flows.value : local->flows.value;
+		const long long live = local->live_flows.value;
 
 		table_line(table, "slot", COLOR_NONE, "%lld", (long long)local->slot.value);
 		table_line(table, "flows", COLOR_NONE, "%lld of at most %lld", live,

@@ -120,7 +120,7 @@ struct machine *machine_of_facts(struct arena *arena, const struct facts *facts)
 	struct string_map places, tags;
 	struct machine *machine;
 
-	if (!name || strlen(name) > MACHINE_NAME_MAX || !vm_name_valid(name))
+	if (!name || !vm_name_valid(name))
 		return NULL;
 	machine = arena_new(arena, struct machine, 1);
 	machine->name = name;

@@ -6,27 +6,14 @@
 #include "common/base/log.h"
 #include "common/base/sorted.h"
 #include "libdfw/model/errors.h"
+#include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/vport.h"
 #include "policy/language/model.h"
-
-#define LETTERS_AND_DIGITS "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 
 RECORD_DEFINE(machine, MACHINE_FIELDS);
 RECORD_DEFINE(machine_change, MACHINE_CHANGE_FIELDS);
 
 /* ---- One machine ----------------------------------------------------------------------------- */
-
-static int check_machine_name(const char *name)
-{
-	const size_t length = strlen(name);
-
-	if (length && length <= MACHINE_NAME_MAX && strchr(LETTERS_AND_DIGITS, name[0]) &&
-	    strspn(name, LETTERS_AND_DIGITS "._-:") == length)
-		return 0;
-	return fail_invalid("a name begins with a letter or a digit, and has at most %zu letters, "
-			    "digits, '.', '_', '-' and ':'",
-			    MACHINE_NAME_MAX);
-}
 
 static int check_machine_addresses(const struct string_list *ips)
 {
@@ -85,10 +72,11 @@ static int check_machine_size(const struct machine *machine)
 
 int machine_check(const struct machine *machine)
 {
-	int r = check_machine_name(machine->name);
+	int r;
 
-	if (r == 0)
-		r = check_machine_addresses(&machine->ips);
+	if (!vm_name_valid(machine->name))
+		return fail_invalid("machine \"%.80s\": " VM_NAME_RULE, machine->name);
+	r = check_machine_addresses(&machine->ips);
 	if (r == 0)
 		r = check_machine_network(machine->network);
 	if (r == 0)

@@ -14,7 +14,6 @@
 
 #define MACHINES_MAX	  50000
 #define MACHINE_MAX_BYTES 2048 /* as JSON */
-#define MACHINE_NAME_MAX  (DFW_VPORT_NAME_LEN - sizeof(POLICY_MACHINE))
 
 #define MACHINE_FIELDS(F)                                                                   \
 	F(string, name, VIEWER, "its name", .required = true)                               \

@@ -209,18 +209,3 @@ int tag_parse_text(struct arena *arena, const char *text, struct string_entry *t
 		return fail_invalid("tag \"%.80s\": write KEY=VALUE", text);
 	return tag_parse(arena, arena_copy(arena, text, (size_t)(equals - text)), equals + 1, tag);
 }
-
-int tags_parse(struct arena *arena, struct string_map *tags)
-{
-	_cleanup_dict_ struct string_set keys = {};
-
-	list_for_each (tag, tags) {
-		const int r = tag_parse(arena, tag->key, tag->value, tag);
-
-		if (r < 0)
-			return r;
-		if (!string_set_add(&keys, tag->key))
-			return fail_invalid("the tag \"%.80s\" is given twice", tag->key);
-	}
-	return 0;
-}

@@ -18,7 +18,5 @@ bool tag_is_verbatim(struct arena *arena, const char *text);
 int tag_parse(struct arena *arena, const char *key, const char *value, struct string_entry *tag);
 /* Like tag_parse(), for "KEY=VALUE". */
 int tag_parse_text(struct arena *arena, const char *text, struct string_entry *tag);
-/* Replaces each entry by the result of tag_parse(). Also fails if two keys become equal. */
-int tags_parse(struct arena *arena, struct string_map *tags);
 
 #endif

@@ -113,8 +113,8 @@ static bool is_operators_alone(const char *key, bool is_followed)
 	return setting_is_vms(key);
 }
 
-/* A vport may have a setting that its record does not explain: a pattern or release 0.7 has made
- * it, or dfwd has refused another host's mode. The vport is right then. */
+/* A vport may have a setting that its record does not explain: a pattern has made it, it is older
+ * than records, or dfwd has refused another host's mode. The vport is right then. */
 static void explain_settings(struct arena *arena, struct vm_record *record,
 			     const struct string_map *actual, bool is_followed)
 {
@@ -479,7 +479,7 @@ void vm_record_hand_over(struct arena *arena, struct vm_record *record, const js
 	}
 }
 
-/* Release 0.7 has left to the operator, without a mark, whatever its follower did not write. */
+/* Of a converted record, whatever its follower does not write is the operator's. */
 static void keep_unwritten(struct arena *arena, struct vm_record *record, const json_t *request)
 {
 	const struct string_map before = copy_of_map(arena, &record->platform);

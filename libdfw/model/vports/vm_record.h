@@ -21,19 +21,19 @@
 #include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vport.h"
 
-#define VM_RECORD_FIELDS(F)                                                                     \
-	F(u32, version, VIEWER, "grows with each change by an operator; 0: there was none",     \
-	  .omit_empty = true)                                                                   \
-	F(u32, since, VIEWER, "its first version, which tells VMs with one id apart",           \
-	  .omit_empty = true)                                                                   \
-	F(optional_string, described_by, VIEWER,                                                \
-	  "the vport whose entry in `vport apply` gives the VM's settings", .omit_empty = true) \
-	F(string_map, vm, VIEWER, "what an operator has set for the VM", .omit_empty = true)    \
-	F(string_map, nic, VIEWER, "what an operator has set for this NIC", .omit_empty = true) \
-	F(string_map, platform, VIEWER, "the platform's values that these override",            \
-	  .omit_empty = true)                                                                   \
-	F(boolean, converted, VIEWER,                                                           \
-	  "release 0.7 has made it, and no follower has written since", .omit_empty = true)
+#define VM_RECORD_FIELDS(F)                                                                       \
+	F(u32, version, VIEWER, "grows with each change by an operator; 0: there was none",       \
+	  .omit_empty = true)                                                                     \
+	F(u32, since, VIEWER, "its first version, which tells VMs with one id apart",             \
+	  .omit_empty = true)                                                                     \
+	F(optional_string, described_by, VIEWER,                                                  \
+	  "the vport whose entry in `vport apply` gives the VM's settings", .omit_empty = true)   \
+	F(string_map, vm, VIEWER, "what an operator has set for the VM", .omit_empty = true)      \
+	F(string_map, nic, VIEWER, "what an operator has set for this NIC", .omit_empty = true)   \
+	F(string_map, platform, VIEWER, "the platform's values that these override",              \
+	  .omit_empty = true)                                                                     \
+	F(boolean, converted, VIEWER, "a follower has taken the vport over, but not written yet", \
+	  .omit_empty = true)
 RECORD_DECLARE(vm_record, VM_RECORD_FIELDS);
 
 /* ---- Reading --------------------------------------------------------------------------------- */

@@ -1029,11 +1029,6 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 	/* Replacing the tags must neither end a quarantine nor change its owner or reason. */
 	if (r == 0 && quarantined)
 		r = spec_tag_quarantine(spec, quarantine);
-	/* The followers of release 0.6 have left only tags. */
-	if (!spec->vm_id[0])
-		vm_id_of_nic(spec_follower(spec),
-			     tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG),
-			     tags_get(spec->tags, spec->nr_tags, FOLLOW_VM_TAG), spec->vm_id);
 	if (r == 0 && spec->nr_macs && !has_own_mac(spec))
 		r = fail_invalid(
 			"macs: a cluster's multicast MAC needs the VM's own MAC beside it");
@@ -1158,7 +1153,7 @@ static void take_record(struct vport_spec *spec, const json_t *vport)
 		spec->record = json_incref(record);
 }
 
-int spec_follow_converted(struct vport_spec *spec, const json_t *before, const json_t *now)
+int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now)
 {
 	_cleanup_json_ json_t *changes = must_have(json_object());
 	int r = 0;
@@ -1180,7 +1175,7 @@ int spec_follow_converted(struct vport_spec *spec, const json_t *before, const j
 		return r;
 	if (!json_equal(json_object_get(now, "record"), json_object_get(before, "record")))
 		take_record(spec, now);
-	/* A host of release 0.6 omits this member, which is no change to a vport that is known. */
+	/* A vport with a given address lacks this member too. */
 	if (json_is_true(json_object_get(now, "learns_by_default")))
 		spec->predates_learning = false;
 	else if (!before)
@@ -1222,7 +1217,7 @@ bool spec_equal(const struct vport_spec *a, const struct vport_spec *b)
 	return left && right && json_equal(left, right);
 }
 
-int spec_from_converted(const json_t *json, struct vport_spec **spec)
+int spec_from_json(const json_t *json, struct vport_spec **spec)
 {
 	_cleanup_spec_ struct vport_spec *read = spec_alloc();
 	const char *pattern = json_text(json, "pattern");

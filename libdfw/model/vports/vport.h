@@ -131,7 +131,7 @@ typedef struct policy_tag *vport_tag_storage; /* malloc'd, and so are the string
 	SPEC_LENGTH_##shape(member)
 
 struct vport_spec {
-	char name[DFW_VPORT_NAME_LEN];
+	char name[sizeof(POLICY_MACHINE) + DFW_VPORT_NAME_LEN]; /* also of a machine outside */
 	VPORT_FIELDS(SPEC_MEMBER, )
 	/* Where these settings come from, see vm_record.h. Copies of the spec share it, so it is
 	 * replaced, but never changed. NULL: it is empty. */
@@ -364,10 +364,6 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec);
 bool spec_equal(const struct vport_spec *a, const struct vport_spec *b);
 /* Reads the form of spec_to_json(). The caller frees *spec. -EINVAL, by fail(). */
 int spec_from_json(const json_t *json, struct vport_spec **spec);
-/* Like spec_from_json(), for JSON that is not in the form of release 0.7. */
-int spec_from_converted(const json_t *json, struct vport_spec **spec);
-/* Like spec_follow(), for such JSON. */
-int spec_follow_converted(struct vport_spec *spec, const json_t *before, const json_t *now);
 
 /* Logs and returns -EEXIST if both have the same name, device, MAC or address. Learned addresses do
  * not conflict. */

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "libdfw/store/migrations/format_1.h"
+#include "libdfw/store/migrations/old_vports.h"
 #include "common/base/addr.h"
 #include "common/base/file.h"
 #include "common/base/json.h"
@@ -90,6 +91,7 @@ static int import_vports(struct import *import)
 	json_array_foreach (vports, i, entry) {
 		_cleanup_spec_ struct vport_spec *spec = NULL;
 
+		old_vport_convert(entry);
 		if (spec_from_json(entry, &spec) < 0)
 			return damaged("vports.json");
 		store_put_vport(import->db, spec);
@@ -101,11 +103,14 @@ static int import_vports(struct import *import)
 static int import_remote_vports(struct import *import)
 {
 	_cleanup_(remote_vports_free) struct remote_vports remote = {};
-	json_t *vports;
+	json_t *vports, *entry;
 	const int r = read_list(import, "remote-vports.json", "vports", &vports);
+	size_t i;
 
 	if (!vports)
 		return r;
+	json_array_foreach (vports, i, entry)
+		old_vport_convert(entry);
 	if (remote_vports_put(&remote, vports) < 0)
 		return damaged("remote-vports.json");
 	remote.all_unsaved = true;

@@ -2,6 +2,7 @@
 /* Lists the migrations of state.db. Releases 0.4 to 0.8 have written version 1. */
 #include "libdfw/store/migrations/migrations.h"
 #include "libdfw/store/migrations/old_policies.h"
+#include "libdfw/store/migrations/old_vports.h"
 
 const struct db_migration state_db_migrations[] = {
 	/* 2: Release 0.8 has this table, and 0.7 has not. */
@@ -9,7 +10,8 @@ const struct db_migration state_db_migrations[] = {
 		" uuid TEXT NOT NULL, mac TEXT NOT NULL, host TEXT NOT NULL, gone INTEGER NOT NULL,"
 		" entry TEXT NOT NULL, UNIQUE (uuid, mac));"
 		"CREATE INDEX IF NOT EXISTS former_vports_by_vm ON former_vports (vm_id);"
-		"CREATE INDEX IF NOT EXISTS former_vports_by_time ON former_vports (gone)"},
+		"CREATE INDEX IF NOT EXISTS former_vports_by_time ON former_vports (gone)",
+	 .convert = old_vports_convert},
 	/* The tokens of a backup that may have been revoked since. */
 	{.sql = "CREATE TABLE suspended_tokens (id TEXT PRIMARY KEY, expires INTEGER, token TEXT)"},
 	/* What each audit log lacks. Earlier releases trimmed a log without a note, and first took

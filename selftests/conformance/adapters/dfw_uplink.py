@@ -27,7 +27,7 @@ def setup(host_ns, vm_if, wire_if, policy_text):
     WIRE_IF = wire_if
     dfw.bridge = bridge
     dfw.setup(host_ns, vm_if, wire_if, policy_text)
-    if MODE != "none": dfw.ctl_run("uplink", "add", wire_if, "--mode", MODE)
+    if MODE != "none": dfw.ctl_run("uplink", "add", wire_if, "--hook", MODE)
 def send(side, frame):
     harness.SOCK[side].send(bytes(frame))
     harness.recv(harness.SOCK["v" if side == "w" else "w"], .03)

@@ -771,7 +771,7 @@ def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
                 for program in ["dfwd", "dfw-follow"]]
 
     def rules():
-        return run("dfwctl", "policy", "show", "--file", "/dfw-follow/kubernetes")
+        return run("dfwctl", "policy", "show", "--only-file", "/dfw-follow/kubernetes")
 
     def port(namespace, name):
         api("PATCH", "NetworkPolicy", namespace, name,

@@ -42,7 +42,7 @@ int REAL(epoll_wait)(int epoll, struct epoll_event *list, int capacity, int ms);
 #define SECOND	    1000000000LL
 #define NEVER	    INT64_MAX
 
-#define MAX_PROCESSES 32
+#define MAX_PROCESSES 64
 #define MAX_WORDS     32
 /* All processes share this epoll. It has the descriptors that they wait for. */
 #define WAITERS_FD 3

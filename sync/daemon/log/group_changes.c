@@ -50,29 +50,6 @@ static struct prefix_list current_members(struct syncd *d, const char *group, in
 
 /* ---- Recording ------------------------------------------------------------------------------- */
 
-struct reader_poll {
-	const struct sync *sync;
-	bool all_read_packed;
-};
-
-static void poll_reader(void *data, const struct member_record *member)
-{
-	struct reader_poll *poll = data;
-	struct host_info info;
-
-	if (sync_host_info(poll->sync, member->host, &info) < 0 || !info.reads_packed)
-		poll->all_read_packed = false;
-}
-
-/* Whether every host, also one that is away, has said that it reads packed members. */
-static bool all_read_packed(const struct syncd *d)
-{
-	struct reader_poll poll = {d->cluster.sync, cluster_log_caught_up(d)};
-
-	sync_each_member(d->cluster.sync, poll_reader, &poll);
-	return poll.all_read_packed;
-}
-
 static void drop_permanent(const struct member_history *history, struct prefix_list *list)
 {
 	size_t nr = 0;
@@ -91,7 +68,7 @@ static void drop_permanent(const struct member_history *history, struct prefix_l
 static int append_list(struct syncd *d, struct members_entry entry, struct prefix_list *list,
 		       bool is_long, const char *who)
 {
-	const bool packs = (is_long || list->nr > PREFIX_LIST_SHORT) && all_read_packed(d);
+	const bool packs = is_long || list->nr > PREFIX_LIST_SHORT;
 	int r = 0;
 
 	if (entry.until)
@@ -499,7 +476,7 @@ static bool continues_list(const struct entries *set, const struct log_entry *en
 }
 
 /* Whether the entry adds a few members, and is no part of a long change. Such a part is packed,
- * however short it is, unless the cluster may have a host of release 0.7. */
+ * however short it is, unless a host of release 0.8 has written it while catching up. */
 static bool is_short_addition(const struct entries *set, const struct log_entry *entry)
 {
 	const struct members_content *members = &entry->members;

@@ -120,6 +120,11 @@ static void update_index(struct syncd *d)
 
 /* ---- Appending ------------------------------------------------------------------------------- */
 
+static bool is_full(const struct syncd *d)
+{
+	return d->inventory.index.bytes >= INVENTORY_BYTES_MAX;
+}
+
 static int check_space(const struct syncd *d)
 {
 	const struct entries *set = d->log.set;
@@ -145,7 +150,7 @@ static struct facts select_news(struct syncd *d, struct arena *arena, struct fac
 		const struct facts logged = fact_index_record(index, &scratch, id);
 		struct facts after = {};
 
-		if (!logged.nr && index->bytes >= INVENTORY_BYTES_MAX) {
+		if (!logged.nr && is_full(d)) {
 			json_array_append_new(refused, json_string(id));
 			continue;
 		}
@@ -435,7 +440,7 @@ static void on_delivered(void *data, int status, const struct dfwd_reply *reply)
 static void deliver_records(struct syncd *d)
 {
 	struct logged_inventory *inventory = &d->inventory;
-	struct inventory_delivery delivery = {.is_whole = log_is_whole(d)};
+	struct inventory_delivery delivery = {.is_whole = log_is_whole(d), .is_full = is_full(d)};
 	_cleanup_arena_ struct arena arena = {};
 	struct memory_stream stream;
 	struct string_list ids;
@@ -571,7 +576,9 @@ const char *inventory_log_error(const struct syncd *d)
 {
 	if (d->inventory.in.error[0])
 		return d->inventory.in.error;
-	return d->inventory.out.error[0] ? d->inventory.out.error : NULL;
+	if (d->inventory.out.error[0])
+		return d->inventory.out.error;
+	return is_full(d) ? INVENTORY_IS_FULL : NULL;
 }
 
 /* Like inventory_log_progress(), for one record, or for all if `id` is NULL. */

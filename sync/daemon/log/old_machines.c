@@ -1,10 +1,15 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Translates between facts and the entries in which release 0.8 keeps the machines outside. */
+#include <inttypes.h>
+
 #include "sync/daemon/log/old_machines.h"
+#include "common/base/hash.h"
 #include "common/base/json.h"
 #include "libdfw/model/vports/fact_keys.h"
 
-#define TRANSLATED "translated"
+#define TRANSLATED   "translated"
+#define OLD_NAME_MAX 55
+#define HASH_DIGITS  16
 
 static bool are_valid(const struct machine_change_list *changes)
 {
@@ -40,6 +45,17 @@ void old_machines_read(struct arena *arena, const struct log_entry *entry, struc
 	}
 }
 
+/* Release 0.8 takes fewer names. Under a substitute, the machine's tags count there, too. */
+static const char *old_name_of(struct arena *arena, const char *name)
+{
+	const char *start = name + strspn(name, "._-:");
+
+	if (start == name && strlen(name) <= OLD_NAME_MAX)
+		return name;
+	return arena_printf(arena, "%.*s%0*" PRIx64, OLD_NAME_MAX - HASH_DIGITS, start, HASH_DIGITS,
+			    hash_bytes(0, name, strlen(name)));
+}
+
 /* A host of release 0.8 would ignore the whole entry for one machine that it finds invalid. */
 void old_machines_compare(const struct facts *before, const struct facts *after, json_t *changes)
 {
@@ -50,7 +66,9 @@ void old_machines_compare(const struct facts *before, const struct facts *after,
 
 	if (record_equal(optional_machine, &old, &new) || (new && machine_check(new) < 0))
 		return;
-	change.name = new ? new->name : old->name;
+	change.name = old_name_of(&arena, new ? new->name : old->name);
+	if (new)
+		new->name = change.name;
 	json_array_append_new(changes, record_encode(machine_change, &change));
 }
 

@@ -17,7 +17,6 @@
 #include "common/base/uuid.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/followed.h"
-#include "libdfw/model/vports/release_0_7.h"
 #include "common/base/utf8.h"
 
 static const struct {
@@ -166,16 +165,14 @@ static int put_field(struct writer *writer, const struct vport_field *field, jso
 		return put_vlans(writer, field, value);
 	if (field->max)
 		return put_list(writer, field, value);
-	/* Even if it is empty, this field tells a host of 0.7 that this one knows VMs. */
-	if (field->wire == VPORT_WIRE_VM && streq(json_string_value(value), ""))
-		put_text_value(writer, field->wire, "");
 	return put_text_field(writer, field->wire, json_string_value(value));
 }
 
-/* Encodes the vport with these tags, and with the record unless that is NULL. */
-static int encode_vport(const json_t *json, json_t *tags, const json_t *record,
-			uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
+/* Encodes the vport, with the record unless that is NULL. */
+static int encode_vport(const json_t *json, const json_t *record, uint8_t value[ENTRY_VALUE_MAX],
+			uint16_t *nr)
 {
+	json_t *tags = json_object_get(json, "tags");
 	const char *name = json_text(json, "name");
 	const enum open_reason open = open_reason_parse(json_text(json, "open"));
 	const uint16_t tag = htons((uint16_t)json_number(json, "steering_tag"));
@@ -221,23 +218,14 @@ static int encode_vport(const json_t *json, json_t *tags, const json_t *record,
 	return value_end(&writer, nr);
 }
 
-/* A vport that is too large goes without the tags for release 0.7, and then without its record,
- * which only happens to one that is older than records. Its settings are sent in any case. */
+/* A vport that is too large goes without its record, which only happens to one that is older than
+ * records. Its settings are sent in any case. */
 int vport_from_json(const json_t *json, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr)
 {
-	_cleanup_json_ json_t *marked_tags = release_0_7_tags(json);
-	const json_t *record = json_object_get(json, "record");
-	json_t *tags = json_object_get(json, "tags");
-	int r = -EMSGSIZE;
+	const int r = encode_vport(json, json_object_get(json, "record"), value, nr);
 
-	if (marked_tags)
-		r = encode_vport(json, marked_tags, record, value, nr);
 	if (r == -EMSGSIZE)
-		r = encode_vport(json, tags, record, value, nr);
-	if (r == -EMSGSIZE && marked_tags)
-		r = encode_vport(json, marked_tags, NULL, value, nr);
-	if (r == -EMSGSIZE)
-		r = encode_vport(json, tags, NULL, value, nr);
+		return encode_vport(json, NULL, value, nr);
 	return r;
 }
 
@@ -347,7 +335,8 @@ static bool are_printable(const struct string_map *settings)
 	return true;
 }
 
-/* Adds the record that put_record() has written, and removes the tags for release 0.7. */
+/* Adds the record that put_record() has written. Removes the two tags in which a host of release
+ * 0.8 repeats it. */
 static int get_record(const uint8_t *packed, size_t nr, struct arena *arena,
 		      struct vport_status *status)
 {
@@ -366,7 +355,7 @@ static int get_record(const uint8_t *packed, size_t nr, struct arena *arena,
 	    !are_printable(&record->platform) || has_control(string_or(record->described_by, "")))
 		return -EBADMSG;
 	list_for_each (tag, tags)
-		if (!release_0_7_has_tag(tag->key))
+		if (!streq(tag->key, "dfw-kept") && !streq(tag->key, "dfw-defaults"))
 			tags->items[kept++] = *tag;
 	tags->nr = kept;
 	return 0;

@@ -1,8 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Translates between the record of a VM and the two tags that release 0.7 has in its place. */
-#include "libdfw/model/vports/release_0_7.h"
+/* Converts the vports that followers have made before release 0.8. Up to 0.6, only tags name their
+ * VMs. Release 0.7 has no records, and marks an operator's settings by hashes in two tags. */
+#include "libdfw/store/migrations/old_vports.h"
 #include "common/base/hash.h"
 #include "common/base/word_list.h"
+#include "libdfw/model/vports/vm.h"
+#include "libdfw/model/vports/vm_record.h"
 #include "policy/followed.h"
 
 /* Has a hash of each tag's key and each address that the operator has added to a platform's, and of
@@ -13,11 +16,6 @@
 #define DEFAULTS_TAG "dfw-defaults"
 
 static const char *const hashed_fields[] = {"ips", "networks", "vlans", "profile"};
-
-bool release_0_7_has_tag(const char *key)
-{
-	return streq(key, KEPT_TAG) || streq(key, DEFAULTS_TAG);
-}
 
 static unsigned int hash_of_text(const char *text)
 {
@@ -57,8 +55,6 @@ static const char *word_of_setting(struct arena *arena, const char *key)
 		return kept_word(arena, arena_printf(arena, "=%s", key));
 	return NULL;
 }
-
-/* ---- From release 0.7 ------------------------------------------------------------------------ */
 
 static void read_kept_addresses(struct arena *arena, const char *words, const char *ips,
 				struct vm_record *record)
@@ -106,93 +102,52 @@ static void read_defaults(struct arena *arena, const char *hashes,
 	}
 }
 
-json_t *release_0_7_convert(const json_t *vport)
+static void add_vm_id(json_t *vport)
 {
 	const json_t *tags = json_object_get(vport, "tags");
+	vport_vm_id_storage vm_id = "";
+
+	vm_id_of_nic(json_text(tags, FOLLOW_TAG), json_text(tags, FOLLOW_ID_TAG),
+		     json_text(tags, FOLLOW_VM_TAG), vm_id);
+	json_object_set_new(vport, "vm_id", json_string(vm_id));
+}
+
+bool old_vport_convert(json_t *vport)
+{
+	json_t *tags = json_object_get(vport, "tags");
 	struct vm_record record = {.converted = true};
 	_cleanup_arena_ struct arena arena = {};
 	struct string_map settings;
-	json_t *copy;
 
 	if (json_object_get(vport, "record") || !json_text(tags, FOLLOW_TAG))
-		return json_incref((json_t *)vport);
+		return false;
+	if (streq(json_text_or(vport, "vm_id", ""), ""))
+		add_vm_id(vport);
 	settings = settings_read(&arena, vport);
 	if (json_text(tags, KEPT_TAG))
 		read_kept(&arena, json_text(tags, KEPT_TAG), &settings, &record);
 	else if (json_text(tags, DEFAULTS_TAG))
 		read_defaults(&arena, json_text(tags, DEFAULTS_TAG), &settings, &record);
-	copy = must_have(json_deep_copy(vport));
-	json_object_del(json_object_get(copy, "tags"), KEPT_TAG);
-	json_object_del(json_object_get(copy, "tags"), DEFAULTS_TAG);
-	json_object_set_new(copy, "record", record_encode(vm_record, &record));
-	return copy;
+	json_object_set_new(vport, "record", record_encode(vm_record, &record));
+	json_object_del(tags, KEPT_TAG);
+	json_object_del(tags, DEFAULTS_TAG);
+	return true;
 }
 
-int spec_from_json(const json_t *json, struct vport_spec **spec)
+/* A damaged row stays as it is, for dfwd to report. */
+int old_vports_convert(struct db *db)
 {
-	_cleanup_json_ json_t *converted = release_0_7_convert(json);
+	_cleanup_query_ struct db_query query = db_query(db, "SELECT id, entry FROM vports");
 
-	return spec_from_converted(converted, spec);
-}
+	while (db_next(&query)) {
+		_cleanup_json_ json_t *vport = json_loads(db_text(&query, 1), 0, NULL);
+		_cleanup_free_ char *text = NULL;
 
-int spec_follow(struct vport_spec *spec, const json_t *before, const json_t *now)
-{
-	_cleanup_json_ json_t *converted_before = release_0_7_convert(before);
-	_cleanup_json_ json_t *converted_now = release_0_7_convert(now);
-
-	return spec_follow_converted(spec, converted_before, converted_now);
-}
-
-/* ---- To release 0.7 -------------------------------------------------------------------------- */
-
-static struct string_list kept_words(struct arena *arena, const struct vm_record *record,
-				     const struct string_map *settings)
-{
-	const struct string_list added =
-		list_items(arena, list_additions(arena, string_map_get(&record->platform, "ips"),
-						 string_map_get(settings, "ips")));
-	struct string_list words = {};
-
-	list_for_each (setting, settings)
-		if (vm_record_get(record, setting->key))
-			string_list_add(arena, &words, word_of_setting(arena, setting->key));
-	list_for_each (ip, &added)
-		string_list_add(arena, &words, kept_word(arena, *ip + strlen("+")));
-	return words;
-}
-
-static const char *hashes_of_defaults(struct arena *arena, const struct vm_record *record)
-{
-	struct string_list hashes = {};
-
-	for (size_t i = 0; i < ARRAY_SIZE(hashed_fields); i++) {
-		const char *key = hashed_fields[i];
-
-		*list_push(arena, &hashes) = arena_printf(
-			arena, "%x",
-			hash_of_field(arena, key, string_map_get(&record->platform, key)));
+		if (!old_vport_convert(vport))
+			continue;
+		text = must_have(json_dumps(vport, JSON_COMPACT));
+		db_run(db, "UPDATE vports SET entry = ? WHERE id = ?", DB_TEXT(text),
+		       DB_INT(db_int(&query, 0)));
 	}
-	return strings_joined(arena, &hashes, "-");
-}
-
-/* Which of the tags a follower reads depends on the guest. It removes the other. */
-json_t *release_0_7_tags(const json_t *vport)
-{
-	json_t *tags = json_object_get(vport, "tags");
-	_cleanup_arena_ struct arena arena = {};
-	struct string_map settings;
-	struct vm_record record;
-	struct string_list words;
-
-	if (!json_text(tags, FOLLOW_TAG) || !json_object_size(json_object_get(vport, "record")))
-		return NULL;
-	record = vm_record_of_json(&arena, vport);
-	settings = settings_read(&arena, vport);
-	words = kept_words(&arena, &record, &settings);
-	if (!words.nr)
-		return NULL;
-	tags = must_have(json_copy(tags));
-	json_object_set_new(tags, KEPT_TAG, json_string(strings_joined(&arena, &words, " ")));
-	json_object_set_new(tags, DEFAULTS_TAG, json_string(hashes_of_defaults(&arena, &record)));
-	return tags;
+	return query.error;
 }
