@@ -164,8 +164,9 @@ int facts_parse_packed(struct arena *arena, const char *packed, struct facts *fa
 	uLongf length = strtoul(packed, &encoded, 10);
 	size_t bytes;
 
-	if (*encoded++ != ':' || length > 2 * FACTS_TEXT_MAX ||
-	    sodium_base642bin(deflated, size, encoded, strlen(encoded), NULL, &bytes, NULL, BASE64))
+	if (*encoded != ':' || length > 2 * FACTS_TEXT_MAX ||
+	    sodium_base642bin(deflated, size, encoded + 1, strlen(encoded + 1), NULL, &bytes, NULL,
+			      BASE64))
 		return fail(-EBADMSG, "a change of the inventory is malformed");
 	/* Deflate compresses by this factor at most. */
 	length = MIN(length, 1032 * bytes);

@@ -17,9 +17,24 @@
 
 /* ---- Blanks ---------------------------------------------------------------------------------- */
 
+/* In UTF-8: U+00A0, 2002, 2003, 2007, 2009, 200B, 200E, 200F, 202F, 2060, 3000 and FEFF. */
 static const char *const blanks[] = {
-	" ",	  "\t",	    "\r",     "\n",	"\u00a0", "\u2002", "\u2003", "\u2007",
-	"\u2009", "\u200b", "\u200e", "\u200f", "\u202f", "\u2060", "\u3000", "\ufeff",
+	" ",
+	"\t",
+	"\r",
+	"\n",
+	"\xc2\xa0",
+	"\xe2\x80\x82",
+	"\xe2\x80\x83",
+	"\xe2\x80\x87",
+	"\xe2\x80\x89",
+	"\xe2\x80\x8b",
+	"\xe2\x80\x8e",
+	"\xe2\x80\x8f",
+	"\xe2\x80\xaf",
+	"\xe2\x81\xa0",
+	"\xe3\x80\x80",
+	"\xef\xbb\xbf",
 };
 
 /* Returns the bytes of the blank with which the text begins, or 0. */
@@ -96,7 +111,8 @@ static bool has_comment(const char *value)
 
 static bool is_quoted(const char *text)
 {
-	static const char *const quotes[] = {"\"", "'", "\u201c", "\u201e", "\u2018"};
+	static const char *const quotes[] = {"\"", "'", "\xe2\x80\x9c", "\xe2\x80\x9e",
+					     "\xe2\x80\x98"};
 
 	for (size_t i = 0; i < ARRAY_SIZE(quotes); i++)
 		if (begins_with(text, quotes[i]))
