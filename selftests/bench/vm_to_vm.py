@@ -87,7 +87,7 @@ class VmHost(Host):
         for vm, (mac, addresses) in self.guests.items():
             daemon.ctl("vport", "add", vm, "--dev", "tap" + vm, "--mac", mac,
                        *(word for address in addresses for word in ("--ip", address)))
-        guard = ["routed", "guard", "tap*"] if self.setup.routed else ["bridge", "guard", "br0"]
+        guard = ["bridge", "guard", *(["--routed", "tap*"] if self.setup.routed else ["br0"])]
         daemon.ctl(*guard, *(["--trust", "tapc*"] if self.setup.remote else []))
         return self
 

@@ -41,7 +41,7 @@ ctl, stats, teardown = dfw.ctl, dfw.stats, dfw.teardown
 def ways():
     """Frames by place and way."""
     out = {}
-    for place in json.loads(dfw.ctl_run("-j", "uplink", "stats").stdout):
+    for place in json.loads(dfw.ctl_run("-j", "uplink", "list", "--counters").stdout):
         for w in place["outcomes"]:
             out[f"{place['uplink']} {place['hook']} {w['outcome']}"] = w["frames"]
     return out
