@@ -33,8 +33,9 @@ static inline uint64_t hash_bytes(uint64_t hash, const void *bytes, size_t nr)
 		hash = hash_word(hash, word);
 	}
 	word = nr;
-	if (nr)
-		memcpy((unsigned char *)&word + 1, at, nr);
+	/* With memcpy(), the load of `word` would wait for the stores of its bytes. */
+	for (size_t i = 0; i < nr; i++)
+		word |= (uint64_t)at[i] << 8 * (i + 1);
 	return hash_mix(hash_word(hash, word));
 }
 

@@ -6,14 +6,14 @@
 
 struct table_slot {
 	const void *key;
-	size_t bytes;
-	uint64_t hash;
+	uint32_t bytes;
+	uint32_t hash;
 	void *thing; /* NULL: the slot is free */
 };
 
 /* Returns the slot that holds the key, or else the free slot where it would be inserted. */
 static struct table_slot *find_table_slot(const struct hash_table *table, const void *key,
-					  size_t bytes, uint64_t hash)
+					  size_t bytes, uint32_t hash)
 {
 	for (size_t i = hash & (table->capacity - 1);; i = (i + 1) & (table->capacity - 1)) {
 		struct table_slot *slot = &table->slots[i];
@@ -24,19 +24,26 @@ static struct table_slot *find_table_slot(const struct hash_table *table, const 
 	}
 }
 
+static uint32_t hash_of_key(const void *key, size_t bytes)
+{
+	return (uint32_t)hash_bytes(0, key, bytes);
+}
+
 void *hash_table_find(const struct hash_table *table, const void *key, size_t bytes)
 {
 	if (table->capacity == 0)
 		return NULL;
-	return find_table_slot(table, key, bytes, hash_bytes(0, key, bytes))->thing;
+	return find_table_slot(table, key, bytes, hash_of_key(key, bytes))->thing;
 }
 
 static void grow_table(struct arena *arena, struct hash_table *table)
 {
 	struct hash_table larger = {.nr = table->nr,
-				    .capacity = table->capacity ? 2 * table->capacity : 64};
+				    .capacity = table->capacity ? 2 * table->capacity : 16};
 
 	larger.slots = arena_alloc(arena, larger.capacity * sizeof(*larger.slots));
+	/* A fresh page that is read before it is written takes two page faults. */
+	memset(larger.slots, 0, larger.capacity * sizeof(*larger.slots));
 	for (size_t i = 0; i < table->capacity; i++) {
 		const struct table_slot *slot = &table->slots[i];
 
@@ -46,18 +53,32 @@ static void grow_table(struct arena *arena, struct hash_table *table)
 	*table = larger;
 }
 
-void *hash_table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
-		     void *thing)
+/* Returns the key's slot. If that is free, it is ready to get the key and its value. */
+static struct table_slot *claim_table_slot(struct arena *arena, struct hash_table *table,
+					   const void *key, size_t bytes)
 {
-	uint64_t hash = hash_bytes(0, key, bytes);
+	const uint32_t hash = hash_of_key(key, bytes);
 	struct table_slot *slot;
 
+	if (bytes > UINT32_MAX)
+		out_of_memory();
 	/* At most three quarters full, so that a search meets a free slot soon. */
 	if (4 * (table->nr + 1) > 3 * table->capacity)
 		grow_table(arena, table);
 	slot = find_table_slot(table, key, bytes, hash);
+	slot->bytes = (uint32_t)bytes;
+	slot->hash = hash;
+	return slot;
+}
+
+void *hash_table_add(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
+		     void *thing)
+{
+	struct table_slot *slot = claim_table_slot(arena, table, key, bytes);
+
 	if (!slot->thing) {
-		*slot = (struct table_slot){key, bytes, hash, thing};
+		slot->key = key;
+		slot->thing = thing;
 		table->nr++;
 	}
 	return slot->thing;
@@ -66,12 +87,14 @@ void *hash_table_add(struct arena *arena, struct hash_table *table, const void *
 bool hash_table_number(struct arena *arena, struct hash_table *table, const void *key, size_t bytes,
 		       uint32_t *number)
 {
-	/* The values are the numbers plus 1, since none may be NULL. */
-	const size_t known = (size_t)hash_table_find(table, key, bytes);
+	struct table_slot *slot = claim_table_slot(arena, table, key, bytes);
+	const bool is_new = !slot->thing;
 
-	*number = (uint32_t)(known ? known - 1 : table->nr);
-	if (!known)
-		hash_table_add(arena, table, arena_copy(arena, key, bytes), bytes,
-			       (void *)(table->nr + 1));
-	return !known;
+	/* The values are the numbers plus 1, since none may be NULL. */
+	if (is_new) {
+		slot->key = arena_copy(arena, key, bytes);
+		slot->thing = (void *)++table->nr;
+	}
+	*number = (uint32_t)((size_t)slot->thing - 1);
+	return is_new;
 }

@@ -20,6 +20,14 @@
 #include "policy/language/text_write.h"
 #include "common/base/util.h"
 
+/* Returns the number of the next rule, which skips the padding after a rule set. */
+static uint32_t rule_after(const struct boxes *boxes, uint32_t rule)
+{
+	if (rule + 1 == boxes->end[0] || rule + 1 == boxes->end[1])
+		return (rule / 64 + 1) * 64;
+	return rule + 1;
+}
+
 /* ---- Rows ------------------------------------------------------------------------------------ */
 
 #define MAX_NAMED_ROWS 65536
@@ -310,7 +318,7 @@ static void index_columns(struct boxes *boxes, const uint64_t *columns,
 
 	dimension->column_of = arena_new(&boxes->arena, uint32_t, boxes->nr_rules);
 	dimension->columns = arena_new(&boxes->arena, struct box_column, boxes->nr_rules);
-	for (uint32_t rule = 0; rule < boxes->nr_rules; rule++) {
+	for (uint32_t rule = 0; rule < boxes->nr_rules; rule = rule_after(boxes, rule)) {
 		const uint64_t *bits = &columns[rule * words];
 
 		if (hash_table_number(&boxes->scratch, &known, bits, words * sizeof(*bits),
@@ -358,7 +366,7 @@ static void build_rests(struct boxes *boxes, struct box_dimension *dimension,
 	struct hash_table known = {0};
 
 	dimension->rest = arena_new(&boxes->arena, uint32_t, boxes->nr_rules);
-	for (uint32_t rule = 0; rule < boxes->nr_rules; rule++) {
+	for (uint32_t rule = 0; rule < boxes->nr_rules; rule = rule_after(boxes, rule)) {
 		const uint32_t key[2] = {dimension->column_of[rule], below ? below->rest[rule] : 0};
 		const struct box_column *column = &dimension->columns[key[0]];
 
