@@ -6,7 +6,7 @@
 
 static uint64_t with_number(uint64_t hash, uint64_t number)
 {
-	return hash_bytes(hash, &number, sizeof(number));
+	return hash_mix(hash_word(hash, number) + 1);
 }
 
 static uint64_t with_text(uint64_t hash, const char *text)
@@ -79,28 +79,13 @@ static uint64_t hash_rule(const struct rule *rule)
 	return with_ranges(hash, &rule->traffic->sources);
 }
 
-/* Sets *hashes to those of the rules, and returns a table from each hash to its first rule. */
-static struct hash_table index_rules(struct arena *arena, const struct policy *policy,
-				     uint64_t **hashes)
+static const uint64_t *hash_rules(struct arena *arena, const struct policy *policy)
 {
-	struct hash_table index = {};
+	uint64_t *hashes = arena_new(arena, uint64_t, policy->nr_rules);
 
-	*hashes = arena_new(arena, uint64_t, policy->nr_rules);
-	for (size_t i = 0; i < policy->nr_rules; i++) {
-		(*hashes)[i] = hash_rule(policy->rules[i]);
-		hash_table_add(arena, &index, &(*hashes)[i], sizeof(**hashes), policy->rules[i]);
-	}
-	return index;
-}
-
-static const struct rule **look_up_all(struct arena *arena, const struct hash_table *index,
-				       const uint64_t *hashes, size_t nr)
-{
-	const struct rule **found = arena_new(arena, const struct rule *, nr);
-
-	for (size_t i = 0; i < nr; i++)
-		found[i] = hash_table_find(index, &hashes[i], sizeof(*hashes));
-	return found;
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		hashes[i] = hash_rule(policy->rules[i]);
+	return hashes;
 }
 
 static bool have_same_operands(const struct group *a, const struct group *b)
@@ -126,13 +111,35 @@ static struct string_list find_redefined(struct arena *arena, const struct polic
 struct rule_pairs rule_pairs_find(struct arena *arena, const struct policy *before,
 				  const struct policy *after)
 {
-	uint64_t *old_hashes, *new_hashes;
-	const struct hash_table old_rules = index_rules(arena, before, &old_hashes);
-	const struct hash_table new_rules = index_rules(arena, after, &new_hashes);
+	_cleanup_arena_ struct arena scratch = {};
+	const uint64_t *old_hashes = hash_rules(&scratch, before);
+	const uint64_t *new_hashes = hash_rules(&scratch, after);
+	const struct rule **successors = arena_new(arena, const struct rule *, before->nr_rules);
+	const struct rule **predecessors = arena_new(arena, const struct rule *, after->nr_rules);
+	size_t *first_equal = arena_new(&scratch, size_t, before->nr_rules);
+	struct hash_table old_rules = {}; /* from a hash to its first place in `old_hashes` */
 
+	for (size_t i = 0; i < before->nr_rules; i++) {
+		const uint64_t *hash = &old_hashes[i];
+		const uint64_t *first =
+			hash_table_add(&scratch, &old_rules, hash, sizeof(*hash), (void *)hash);
+
+		first_equal[i] = (size_t)(first - old_hashes);
+	}
+	for (size_t i = 0; i < after->nr_rules; i++) {
+		const uint64_t *old = hash_table_find(&old_rules, &new_hashes[i], sizeof(*old));
+
+		if (!old)
+			continue;
+		predecessors[i] = before->rules[old - old_hashes];
+		if (!successors[old - old_hashes])
+			successors[old - old_hashes] = after->rules[i];
+	}
+	for (size_t i = 0; i < before->nr_rules; i++)
+		successors[i] = successors[first_equal[i]];
 	return (struct rule_pairs){
-		.successors = look_up_all(arena, &new_rules, old_hashes, before->nr_rules),
-		.predecessors = look_up_all(arena, &old_rules, new_hashes, after->nr_rules),
+		.successors = successors,
+		.predecessors = predecessors,
 		.redefined = find_redefined(arena, before, after),
 	};
 }

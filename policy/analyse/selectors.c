@@ -50,6 +50,7 @@ static void add_selector_rule(struct policy *policy, struct arena *arena,
 
 	*list_push(arena, &tier->rules) = arena_copy(arena, &rule, sizeof(rule));
 	policy->rules = policy->rules_by_id = tier->rules.items;
+	*list_push(arena, &policy->sorted_ids) = rule.id;
 	policy->nr_rules = tier->rules.nr;
 }
 

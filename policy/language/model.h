@@ -535,6 +535,7 @@ struct known_files {
 	size_t nr_parsed;	   /* the files that this version has had to parse */
 	/* parse_job_digest(), and then the whole policy as codec_policy() encodes it */
 	struct encoded output;
+	const struct policy *decoded; /* from `output`; a shallow copy may differ from it */
 };
 
 struct policy {
@@ -549,6 +550,8 @@ struct policy {
 	struct default_rule defaults[DFW_DIRECTIONS];
 	struct rule **rules;	   /* in the order of evaluation, without the built-in ones */
 	struct rule **rules_by_id; /* the same rules, sorted by id */
+	/* their ids, so that a search does not read rules from all over the memory */
+	LIST_OF(uint32_t) sorted_ids;
 	size_t nr_rules;
 	/* the generated rules of rule.implies and tier.closing; they are not in `rules`,
 	 * `rules_by_id` or any tier's list */

@@ -1,7 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the rules and the groups of a parsed policy. */
-#include <stdlib.h>
-
+#include "common/base/sorted.h"
 #include "common/base/util.h"
 #include "policy/language/rule_ids.h"
 #include "policy/policy.h"
@@ -27,27 +26,20 @@ uint32_t policy_rule_id(const char *tier, const char *name)
 	return hash;
 }
 
-static int compare_id(const void *id, const void *rule)
-{
-	const uint32_t left = *(const uint32_t *)id, right = (*(struct rule *const *)rule)->id;
-
-	return COMPARE(left, right);
-}
-
 struct rule *policy_rule_by_id(const struct policy *policy, uint32_t id)
 {
-	struct rule **found = bsearch(&id, policy->rules_by_id, policy->nr_rules,
-				      sizeof(struct rule *), compare_id);
+	const uint32_t *ids = policy->sorted_ids.items;
+	const size_t at = LOWER_BOUND(i, 0, policy->nr_rules, ids[i] < id);
 
-	for (size_t i = 0; !found && i < policy->first->rules.nr; i++)
-		if (policy->first->rules.items[i]->id == id)
-			return policy->first->rules.items[i];
-	for (size_t i = 0; !found && i < policy->implied.nr; i++)
-		if (policy->implied.items[i]->id == id)
-			return policy->implied.items[i];
-	if (!found)
-		return NULL;
-	return *found;
+	if (at < policy->nr_rules && ids[at] == id)
+		return policy->rules_by_id[at];
+	list_for_each (rule, &policy->first->rules)
+		if ((*rule)->id == id)
+			return *rule;
+	list_for_each (rule, &policy->implied)
+		if ((*rule)->id == id)
+			return *rule;
+	return NULL;
 }
 
 const struct group *policy_group(const struct policy *policy, const char *name)

@@ -207,6 +207,7 @@ static void keep_output(const struct parse_job *job, const struct codec *codec, 
 	parse_job_digest(job, data);
 	memcpy(data + PARSE_DIGEST_BYTES, codec->message.data + start, codec->position - start);
 	job->policy->known.output = (struct encoded){data, bytes, bytes};
+	job->policy->known.decoded = job->policy;
 }
 
 /* ---- In a sandbox ---------------------------------------------------------------------------- */

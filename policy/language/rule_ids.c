@@ -240,11 +240,33 @@ static void assign_implied_id(struct id_registry *registry, const struct rule *r
 			rule->name, rule->implies->name);
 }
 
+struct identified_rule {
+	uint32_t id;
+	struct rule *rule;
+};
+
 static int by_rule_id(const void *a, const void *b)
 {
-	const struct rule *const *left = a, *const *right = b;
+	const struct identified_rule *left = a, *right = b;
 
-	return COMPARE((*left)->id, (*right)->id);
+	return COMPARE(left->id, right->id);
+}
+
+/* Fills policy->rules_by_id and policy->sorted_ids, which have room for all rules. */
+static void sort_rules_by_id(struct policy *policy)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	const size_t nr = policy->nr_rules;
+	struct identified_rule *sorted = arena_new(&scratch, struct identified_rule, nr);
+
+	for (size_t i = 0; i < nr; i++)
+		sorted[i] = (struct identified_rule){policy->rules[i]->id, policy->rules[i]};
+	qsort(sorted, nr, sizeof(*sorted), by_rule_id);
+	for (size_t i = 0; i < nr; i++) {
+		policy->rules_by_id[i] = sorted[i].rule;
+		policy->sorted_ids.items[i] = sorted[i].id;
+	}
+	policy->sorted_ids.nr = policy->sorted_ids.capacity = nr;
 }
 
 void assign_rule_ids(struct parser *parser)
@@ -279,8 +301,9 @@ void assign_rule_ids(struct parser *parser)
 		if (!is_operators_rule(rules[i]))
 			assign_implied_id(&registry, rules[i]);
 
-	policy->rules_by_id = arena_copy(&policy->arena, rules, nr * sizeof(struct rule *));
-	qsort(policy->rules_by_id, nr, sizeof(struct rule *), by_rule_id);
+	policy->rules_by_id = arena_new(&policy->arena, struct rule *, nr);
+	policy->sorted_ids.items = arena_new(&policy->arena, uint32_t, nr);
+	sort_rules_by_id(policy);
 }
 
 /* ---- From one generation to the next --------------------------------------------------------- */
@@ -342,7 +365,7 @@ void policy_keep_ids(struct policy *policy, const struct u64_map *ids)
 			*list_push(&arena, &others) = policy->rules[i];
 	assign_operators_ids(&registry, &others);
 	policy->has_displaced = true;
-	qsort(policy->rules_by_id, policy->nr_rules, sizeof(struct rule *), by_rule_id);
+	sort_rules_by_id(policy);
 }
 
 void policy_inherit_ids(struct policy *policy, const struct policy *previous)

@@ -81,7 +81,11 @@ const struct word *const keyword_tables[] = {keywords, clause_words, weak_clause
 
 static int compare_keyword(const void *word, const void *keyword)
 {
-	return strcmp(word, ((const struct word *)keyword)->name);
+	const char *left = word, *right = ((const struct word *)keyword)->name;
+
+	if (*left != *right)
+		return *left - *right;
+	return strcmp(left, right);
 }
 
 const struct word *source_keyword(const char *word)

@@ -159,7 +159,7 @@ uint32_t match_field_value(const struct header_field *field, uint16_t word)
 int word_value(const struct word *words, const char *name)
 {
 	for (; words->name; words++)
-		if (strcmp(words->name, name) == 0)
+		if (*words->name == *name && strcmp(words->name, name) == 0)
 			return words->value;
 	return -1;
 }

@@ -5,6 +5,9 @@
 #include "policy/language/parse_job.h"
 #include "common/base/util.h"
 #include "libdfw/model/policy/parsed_policy.h"
+#include "libdfw/model/policy/zones.h"
+#include "policy/compile/tables_codec.h"
+#include "policy/language/rule_ids.h"
 
 #define TIERS "tier a applied-to tag a { old: allow }\ntier b applied-to tag b { }\n"
 
@@ -137,6 +140,39 @@ static void test_saved_policy(const char *path)
 	}
 }
 
+static void code_for_compiler(struct codec *codec, void *policy)
+{
+	codec_compile_input(codec, &(struct compile_input){.policy = policy}, false);
+}
+
+/* A shallow copy is always encoded anew. */
+static bool compiler_gets_model(void)
+{
+	_cleanup_(encoded_free) struct encoded got = {}, wanted = {};
+	struct policy copy = *active;
+
+	return active->known.output.bytes && codec_encode(code_for_compiler, active, &got) == 0 &&
+	       codec_encode(code_for_compiler, &copy, &wanted) == 0 && got.bytes == wanted.bytes &&
+	       memcmp(got.data, wanted.data, got.bytes) == 0;
+}
+
+static void test_compilers_input(void)
+{
+	struct u64_entry displaced = {"m/r", 5};
+
+	TEST("the compiler gets the parser's message only while that describes the policy")
+	{
+		for (size_t i = 0; i < FILES; i++)
+			choose(i, i == 1);
+		CHECK(apply() >= 0 && compiler_gets_model());
+		policy_keep_ids(active, &(struct u64_map){.items = &displaced, .nr = 1});
+		CHECK(policy_rule_by_id(active, 5) && compiler_gets_model());
+		choose(3, 1);
+		CHECK(apply() >= 0 && policy_set_time(active, &host_zones, 1, 100000));
+		CHECK(compiler_gets_model());
+	}
+}
+
 int main(int argc, char **argv)
 {
 	char path[] = "/tmp/dfw-parsed-XXXXXX";
@@ -162,6 +198,7 @@ int main(int argc, char **argv)
 	close(mkstemp(path));
 	test_saved_policy(path);
 	unlink(path);
+	test_compilers_input();
 	TEST("random changes give the same model and errors as a parse of all files")
 	{
 		int nr_valid = 0;
