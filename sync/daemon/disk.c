@@ -280,12 +280,25 @@ struct digest object_digest(const void *bytes, size_t nr)
 }
 
 /* Copies the bytes. A full cache evicts the least recently used object. */
+#define DISK_CACHE_BYTES   (4U << 20)
+#define DISK_LARGE_OBJECTS 3 /* so many stay cached, whatever their size */
+
+/* Whether an object must leave the cache before one of `nr` bytes enters it. */
+static bool cache_is_full(const struct disk *disk, size_t nr)
+{
+	if (disk->nr_objects < DISK_LARGE_OBJECTS)
+		return false;
+	for (size_t i = 0; i < disk->nr_objects; i++)
+		nr += disk->objects[i].nr;
+	return disk->nr_objects == DISK_OBJECTS || nr > DISK_CACHE_BYTES;
+}
+
 static void cache_object(struct disk *disk, const struct digest *name, const void *bytes,
 			 uint32_t nr)
 {
 	uint8_t *copy = memcpy(must_have(calloc(nr + 1U, 1)), bytes, nr);
 
-	if (disk->nr_objects == DISK_OBJECTS)
+	while (cache_is_full(disk, nr))
 		free(disk->objects[--disk->nr_objects].bytes);
 	memmove(disk->objects + 1, disk->objects, disk->nr_objects * sizeof(disk->objects[0]));
 	disk->objects[0] = (struct disk_object){.name = *name, .bytes = copy, .nr = nr};

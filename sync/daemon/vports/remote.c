@@ -4,6 +4,7 @@
  * A duplicate is a vport that claims another vport's address. A host's share is its size quota in a
  * list of vports. */
 #include <errno.h>
+#include <malloc.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,9 +18,10 @@
 #include "sync/daemon/vports/vport_text.h"
 #include "sync/hash.h"
 
-#define RETRY_MS  1000
-#define LISTEN_MS 2000 /* how long a start waits to hear which hosts are alive */
-#define DUE_SLACK 1024
+#define RETRY_MS    1000
+#define LISTEN_MS   2000 /* how long a start waits to hear which hosts are alive */
+#define DUE_SLACK   1024
+#define MANY_VPORTS 1000 /* as JSON objects, they take megabytes */
 /* A list of vports is one message, and an entry can expand to many times its size. So one host's
  * vports may take only this much of it, as JSON. */
 #define SHARE_BYTES (CONTROL_MAX_BYTES / 4)
@@ -763,7 +765,8 @@ static bool is_empty(const struct remote_news *news)
 	       !news->changes.gone.nr && !news->vm_stopped.nr;
 }
 
-static void send_remote_vports(struct syncd *d)
+/* Returns how many vports it has listed. */
+static size_t send_remote_vports(struct syncd *d)
 {
 	struct remote *remote = &d->remote;
 	const bool whole = remote->left || (remote->resend && d->saved_registry.whole);
@@ -786,15 +789,16 @@ static void send_remote_vports(struct syncd *d)
 	remote->changed = remote->all_changed;
 	remote->resend = false;
 	if (is_empty(&message.news))
-		return;
+		return 0;
 	r = dfwd_call(d, link_remote_vports, &message.news, on_remote_answer, d);
 	remote->under_way = r == 0;
-	if (r == 0)
-		return;
-	remote->retry_ms = d->loop.now_ms + RETRY_MS;
-	remote_resend(d);
-	if (r != -ENOTCONN)
+	if (r != 0) {
+		remote->retry_ms = d->loop.now_ms + RETRY_MS;
+		remote_resend(d);
+	}
+	if (r != 0 && r != -ENOTCONN)
 		log_errno(r, "cannot tell dfwd about the vports of other hosts");
+	return json_array_size(vports);
 }
 
 void remote_vport_changed(struct syncd *d, struct uuid id)
@@ -885,8 +889,9 @@ void remote_turn(struct syncd *d)
 		remote_hosts_changed(d);
 	}
 	remote->changed |= d->loop.now_ms >= remote->vm_stopped_ms;
-	if (remote->changed && d->loop.now_ms >= remote->retry_ms)
-		send_remote_vports(d);
+	if (remote->changed && d->loop.now_ms >= remote->retry_ms &&
+	    send_remote_vports(d) >= MANY_VPORTS)
+		malloc_trim(0);
 	loop_wake(&d->loop, remote->changed ? remote->retry_ms : remote->vm_stopped_ms);
 }
 
