@@ -15,15 +15,15 @@ EDIT_LIMIT = 3  # `vport set` and `vport del` may take three times as long as `v
 MANY = FLOWS["1k"]
 
 
-def release_build(options, *programs):
+def release_build(options, *programs, version=RELEASE):
     """Returns the folder of the release's daemons and dfwctl, and of these other programs."""
     if options.against:
         return options.against
-    script = f'. {HERE}/../support/lib.sh; echo "$(build_of "$(release {RELEASE})")"'
+    script = f'. {HERE}/../support/lib.sh; echo "$(build_of "$(release {version})")"'
     said = subprocess.run(["bash", "-c", script], stdout=subprocess.PIPE, text=True, check=False)
     folder = said.stdout.partition("\n")[0]
     if not folder.endswith("/build"):
-        raise RuntimeError(f"release {RELEASE} is not in the repository's history: give --against")
+        raise RuntimeError(f"release {version} is not in the repository's history: give --against")
     if programs:
         subprocess.run(["make", "-s", "-C", os.path.dirname(folder), "WERROR=",
                         *("build/" + name for name in programs)],

@@ -89,7 +89,7 @@ def svg(out):
         "New flows: 1,000 first packets a second": frame_rates(out, "new", "rules"),
         "One TCP stream: Gbit/s": real_rates(out, "stream", 1),
         "One TCP client: 1,000 connections a second": real_rates(out, "connections", 1000),
-        "Two bridged VMs: 1,000 exchanges a second": vm_rates(out, "bridged"),
+        "Two bridged VMs: 1,000 exchanges a second": vm_rates(out, "bridged, both"),
         "One routed VM: 1,000 exchanges a second": vm_rates(out, "routed, one"),
         "Two routed VMs: 1,000 exchanges a second": vm_rates(out, "routed, both"),
         "Migrations: the longest gap in ms (less is better)": gaps(out),

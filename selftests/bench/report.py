@@ -2,6 +2,7 @@
 """The bench's output: the table, the targets, the comparison with a baseline."""
 
 RELEASE = "0.7.0"  # the one that this build is compared with
+VM_RELEASE = "0.8.0"  # likewise, for the loads from VM to VM
 # Limits of a figure's ratio to the release's.
 SLOWER_LIMIT = 1.05
 MEMORY_LIMIT = 1.1
@@ -20,13 +21,13 @@ def number(value, width, digits=2):
 
 def vm_table(results):
     """Prints a line for each load, under a heading for each set-up."""
-    firewalls = ("nftables", RELEASE, "dfw")
+    firewalls = ("nftables", VM_RELEASE, "dfw")
     print(f"{'':29}{'us':>8}{'us added by':>27}{'share of nftables':>18}{'runs a second':>36}")
     setup = None
     for one in results:
         if one["setup"] != setup:
             setup = one["setup"]
-            names = (*firewalls, RELEASE, "dfw", "bare", *firewalls)
+            names = (*firewalls, VM_RELEASE, "dfw", "bare", *firewalls)
             print(f"{setup:29}{'bare':>8}" + "".join(f"{name:>9}" for name in names))
         print(f"  {one['load']:27}{one['bare_us']:8.1f}"
               + "".join(f"{one['added_us'][name]:9.1f}" for name in firewalls)
@@ -107,10 +108,12 @@ def figures(out):
             yield f"TCP {kind}, {name[5:]} / nft", share, 1, False
     for one in out.get("vm_to_vm", []):
         name, added = f"{one['setup']}, {one['load']}", one["added_us"]
-        if one["aim"]:
+        if one["aim"] and not one["floor"]:
+            yield f"{name} / nft", one["share"]["dfw"], one["aim"], True
+        elif one["aim"]:
             bound = round(1.2 * one["floor"], 2)  # each firewall's figure varies by a tenth
             yield f"{name} / nft", one["share"]["dfw"], one["aim"], True, one["floor"], bound
-        yield f"{name} / {RELEASE}", added["dfw"] / added[RELEASE], SLOWER_LIMIT, True
+        yield f"{name} / {VM_RELEASE}", added["dfw"] / added[VM_RELEASE], SLOWER_LIMIT, True
     for row in out["rows"]:
         missed = row.get("missed", {}).values()
         if row["limit"] is not None and "ratio" in row:

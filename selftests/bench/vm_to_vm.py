@@ -10,7 +10,7 @@ from changes import release_build
 from frames import progress
 from place import (BUILD, ID, TALK, TOOLS, Dfw, Host, clear_away, inside, nft_set, rules_of, sh,
                    space_make)
-from report import RELEASE, SLOWER_LIMIT, release_row
+from report import RELEASE, SLOWER_LIMIT, VM_RELEASE, release_row
 
 BARE, NFT, DFW = "no firewall", "nftables", "dfw"
 RULES = rules_of(999, "tcp", TALK) + [(None, "udp", TALK)]
@@ -20,17 +20,30 @@ WARM_UP = 20000  # runs that fill the tables with finished flows
 TIMES = 300      # runs in a turn
 
 # `remote`: the clients are behind an uplink, and have no vport. `pairs`: of a client and a server.
-Setup = collections.namedtuple("Setup", "routed remote pairs ipv6 threads",
-                               defaults=(False, False, 1, False, 1))
+# `misses`: further rules make nearly each new flow from a random port miss the cache of decisions.
+Setup = collections.namedtuple("Setup", "routed remote pairs ipv6 threads misses",
+                               defaults=(False, False, 1, False, 1, False))
 # For each set-up, the aims of the loads, as shares of what nftables adds.
 SETUPS = {
-    "bridged, both VMs here": (Setup(), (0.5, 0.6, 0.75, 0.55)),
-    "routed, one VM here": (Setup(routed=True, remote=True), (0.8,) * len(LOADS)),
-    "routed, both VMs here": (Setup(routed=True), (None,) * len(LOADS)),
+    "bridged, one VM here": (Setup(remote=True), dict.fromkeys(LOADS, 0.7)),
+    "bridged, both VMs here": (Setup(), dict(zip(LOADS, (0.5, 0.6, 0.75, 0.55)))),
+    "bridged, no cached decision": (Setup(remote=True, misses=True), {"scattered": None}),
+    "routed, one VM here": (Setup(routed=True, remote=True), dict.fromkeys(LOADS, 0.7)),
+    "routed, both VMs here": (Setup(routed=True), dict.fromkeys(LOADS)),
+    "routed, no cached decision": (Setup(routed=True, remote=True, misses=True),
+                                   {"scattered": None}),
 }
 # The shares that were measured instead; docs/performance.md has their profile.
 FLOORS = {"bridged, both VMs here": dict(zip(LOADS, (0.78, 0.96, 1.25, 0.73))),
           "routed, one VM here": dict(zip(LOADS, (0.98, 1.01, 1.10, 1.09)))}
+
+
+def splitting_rules():
+    """Rules that no packet matches. They tell 80,000 kinds of clients apart, which is ten times
+    what the cache holds."""
+    ports = [f"from-port {port}-{port + 2}" for port in range(4000, 64000, 3)]
+    return [*(f"port{i}: drop in service tcp 1 {words}" for i, words in enumerate(ports)),
+            *(f"client{i}: drop in from 10.97.0.{i} service tcp 2" for i in range(1, 5))]
 
 
 class VmHost(Host):
@@ -79,6 +92,8 @@ class VmHost(Host):
         daemon = self.daemon = Dfw(self, {}, build=build)
         with open(daemon.work + "/loads.dfw", "w", encoding="ascii") as file:
             file.write("default in drop\ndefault out allow\n")
+            if self.setup.misses:
+                file.writelines(rule + "\n" for rule in splitting_rules())
             for i, (source, protocol, port) in enumerate(rules):
                 if source and self.setup.ipv6:
                     source = f"fd00:1:{i:x}::/48"
@@ -92,9 +107,9 @@ class VmHost(Host):
         return self
 
 
-def new_hosts(setup, options):
+def new_hosts(setup, options, release=RELEASE):
     return {BARE: VmHost("vb", setup),
-            RELEASE: VmHost("vr", setup).with_dfw(release_build(options)),
+            release: VmHost("vr", setup).with_dfw(release_build(options, version=release)),
             DFW: VmHost("vd", setup).with_dfw(BUILD)}
 
 
@@ -121,17 +136,18 @@ def vm_to_vm(options):
     """Each load gets new hosts, whose tables have only its own flows."""
     results = []
     for name, (setup, aims) in SETUPS.items():
-        for load, aim in zip(LOADS, aims):
+        for load, aim in aims.items():
             if options.only not in f"{name}, {LOADS[load]}":
                 continue
             progress(f"{name}, {LOADS[load]}")
-            hosts = new_hosts(setup, options) | {NFT: VmHost("vn", setup).with_nftables()}
+            hosts = new_hosts(setup, options, VM_RELEASE)
+            hosts[NFT] = VmHost("vn", setup).with_nftables()
             bare, added = measure(load, hosts, options)
             clear_away()
             results.append({
                 "setup": name, "load": LOADS[load], "aim": aim, "bare_us": bare, "added_us": added,
                 "floor": FLOORS.get(name, {}).get(load),
-                "share": {one: added[one] / added[NFT] for one in (RELEASE, DFW)},
+                "share": {one: added[one] / added[NFT] for one in (VM_RELEASE, DFW)},
                 "per_second": {one: 1e6 / (bare + us) for one, us in ({BARE: 0} | added).items()}})
     return {"vm_to_vm": results}
 
