@@ -155,9 +155,10 @@ void store_count_vport_change(struct db *db)
 
 static void put_remote_vport(struct db *db, const struct remote_vport *vport)
 {
+	_cleanup_json_ json_t *json = remote_vport_decode(vport);
 	char uuid[UUID_TEXT_LEN];
 
-	put_row(db, uuid_format(vport->uuid, uuid), vport->host, vport->json, &vport->vport);
+	put_row(db, uuid_format(vport->uuid, uuid), vport->host, json, &vport->vport);
 }
 
 static void delete_unlisted_rows(struct db *db, const struct remote_vports *remote)
@@ -584,17 +585,19 @@ int64_t store_vport_changes(struct db *db)
 
 int store_get_remote_vports(struct db *db, struct remote_vports *remote)
 {
-	_cleanup_json_ json_t *entries = must_have(json_array());
 	_cleanup_query_ struct db_query query = {};
 	size_t nr_rows = 0;
 
 	if (db)
 		query = db_query(db, SELECT_VPORTS "WHERE remote = 1 ORDER BY handle");
-	for (; db_next(&query); nr_rows++)
-		json_array_append_new(entries, json_loads(db_text(&query, COLUMN_ENTRY), 0, NULL));
+	for (; db_next(&query); nr_rows++) {
+		_cleanup_json_ json_t *one = must_have(json_array());
+
+		json_array_append_new(one, json_loads(db_text(&query, COLUMN_ENTRY), 0, NULL));
+		remote_vports_put(remote, one);
+	}
 	if (query.error < 0)
 		return query.error;
-	remote_vports_put(remote, entries);
 	remote->unknown = remote->nr != nr_rows;
 	dict_clear(&remote->unsaved);
 	return 0;

@@ -150,8 +150,7 @@ const char *covered_vports_monitoring(const struct vport_editor *editor, struct 
 			note_monitoring(arena, &names, space, vport_of_spec(vport->spec));
 	}
 	for (size_t i = 0; i < remote->nr; i++)
-		if (remote->list[i]->liveness != LIVENESS_ENDED &&
-		    json_is_true(json_object_get(remote->list[i]->json, "monitoring")))
+		if (remote->list[i]->liveness != LIVENESS_ENDED && remote->list[i]->monitoring)
 			note_monitoring(arena, &names, space, remote->list[i]->vport);
 	if (!names.nr)
 		return NULL;

@@ -67,7 +67,7 @@ static int follow_granted(const struct realised *realised, struct vport_spec *sp
 			  const json_t *before, const json_t *now)
 {
 	const struct remote_vport *owners = remote_vports_trusted(&realised->remote, spec->uuid);
-	const json_t *entry = owners ? owners->json : NULL;
+	const json_t *entry = owners ? remote_vport_json(owners) : NULL;
 	const bool plain = !entry || json_is_true(json_object_get(entry, "plain"));
 	const bool monitored = spec_would_monitor(realised->policy, spec);
 	_cleanup_spec_ struct vport_spec *next = spec_copy(spec);
@@ -97,7 +97,7 @@ static void vet_mode(const struct vport_editor *editor, struct vport_spec *spec,
 	if (runs || strcmp(spec->mode, MODE_MONITOR) != 0 || strcmp(before, MODE_MONITOR) == 0)
 		return;
 	if (owners && !owners->plain &&
-	    strcmp(json_text_or(owners->json, "mode", ""), MODE_MONITOR) == 0)
+	    strcmp(json_text_or(remote_vport_json(owners), "mode", ""), MODE_MONITOR) == 0)
 		return;
 	log_warning("vport %s: its monitor mode is ignored, since it does not come from an "
 		    "operator host",
@@ -128,8 +128,8 @@ static void vet_move_back(const struct vport_editor *editor, struct vport_spec *
 
 	if (!asks_to_monitor(policy, spec->mode, spec->profile) ||
 	    (owners && !owners->plain &&
-	     asks_to_monitor(policy, json_text_or(owners->json, "mode", ""),
-			     json_text_or(owners->json, "profile", ""))))
+	     asks_to_monitor(policy, json_text_or(remote_vport_json(owners), "mode", ""),
+			     json_text_or(remote_vport_json(owners), "profile", ""))))
 		return;
 	for (size_t i = 0; i < migrated->nr; i++) {
 		const char *text = migrated_like(migrated, i, spec);
@@ -191,7 +191,7 @@ void moves_follow_owners(struct vport_editor *editor, const json_t *changed)
 		 * from an earlier owner. */
 		if (owners &&
 		    (vport->spec->arriving || (vport->pulled && !editor->vports->restored)))
-			follow(editor, vport, owners->json, false);
+			follow(editor, vport, remote_vport_json(owners), false);
 	}
 }
 
@@ -697,7 +697,7 @@ static void take_successor(const struct vport_editor *editor, struct vport_spec 
 		return;
 	renamed = find_renamed(editor, spec);
 	if (renamed)
-		json = renamed->json;
+		json = remote_vport_json(renamed);
 	if (!json || spec_from_json(json, &successor) < 0)
 		return;
 	if (renamed || spec_takes_mac(spec, successor->macs[0].bytes)) {
@@ -748,7 +748,7 @@ static void note_return(struct vport_editor *editor, struct vport *vport)
 	vport->returned = true;
 	log_notice("vport %s: has left this host, but its device %s is here again",
 		   vport->spec->name, vport->spec->dev);
-	follow(editor, vport, owners ? owners->json : NULL, false);
+	follow(editor, vport, owners ? remote_vport_json(owners) : NULL, false);
 }
 
 bool moves_return(struct vport_editor *editor, const struct string_set *migrated)

@@ -44,8 +44,9 @@ static void drop_unlisted(struct remote_vports *remote, const json_t *vports)
 		string_set_add(&listed, json_text_or(entry, "uuid", ""));
 	for (i = remote->nr; i > 0; i--) {
 		const struct remote_vport *vport = remote->list[i - 1];
+		char uuid[UUID_TEXT_LEN];
 
-		if (!dict_has(&listed, json_text(vport->json, "uuid")))
+		if (!dict_has(&listed, uuid_format(vport->uuid, uuid)))
 			remote_vports_drop(remote, vport->uuid);
 	}
 }

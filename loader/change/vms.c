@@ -31,7 +31,7 @@ struct vm_nics vms_list_nics(const struct vport_editor *editor, struct arena *ar
 		if (vport->is_host || vports_find_uuid(own, vport->uuid))
 			continue;
 		if (with_revoked || !vport->revoked)
-			*list_push(arena, &nics) = vm_nic_of_json(arena, vport->json);
+			*list_push(arena, &nics) = remote_vport_nic(arena, vport);
 	}
 	return nics;
 }

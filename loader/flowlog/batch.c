@@ -60,13 +60,11 @@ static struct logged_vport *copy_own(struct arena *arena, const struct vport_spe
 
 static struct logged_vport *copy_remote(struct arena *arena, const struct remote_vport *remote)
 {
-	struct logged_vport *copy = copy_vport(
-		arena, &remote->vport,
-		json_string_value(json_array_get(json_object_get(remote->json, "macs"), 0)),
-		remote->uuid);
+	struct logged_vport *copy =
+		copy_vport(arena, &remote->vport, remote->first_mac, remote->uuid);
 
 	copy->host = arena_strdup(arena, string_or(remote->host, ""));
-	copy->vm_id = vm_nic_of_json(arena, remote->json).vm_id;
+	copy->vm_id = remote_vport_nic(arena, remote).vm_id;
 	return copy;
 }
 

@@ -146,11 +146,11 @@ static bool settings_enforce(const struct policy *policy, const char *mode, cons
 static bool remote_enforces(const struct proposed_state *state, const struct remote_vport *remote)
 {
 	const struct policy *active = state->editor->realised->policy;
-	const char *mode = json_text_or(remote->json, "mode", "");
+	const char *mode = remote->mode;
 	/* A host's vport that was not confirmed in time is in monitor mode, whatever its settings
 	 * say. */
-	const bool expired = json_is_true(json_object_get(remote->json, "monitoring")) &&
-			     settings_enforce(active, mode, remote->vport.profile);
+	const bool expired =
+		remote->monitoring && settings_enforce(active, mode, remote->vport.profile);
 
 	return !expired && settings_enforce(state->evaluator.policy, mode, remote->vport.profile);
 }

@@ -111,7 +111,7 @@ static void probe_holder(const struct vport *vport, const struct claim *claim,
 	uint8_t mac[6];
 	size_t i;
 
-	json_array_foreach (json_object_get(holder->json, "macs"), i, text)
+	json_array_foreach (json_object_get(remote_vport_json(holder), "macs"), i, text)
 		if (json_is_string(text) && mac_parse(json_string_value(text), mac) == 0 &&
 		    ask_station(&probe, mac) < 0)
 			log_debug("vport %s: cannot ask a station for an address",

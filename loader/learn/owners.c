@@ -37,8 +37,7 @@ static void name_remote_owner(const struct remote_vport *owner, const struct cla
 	const struct policy_vport *vport = &owner->vport;
 	const size_t nr_given = vport->nr_addresses - vport->nr_learned;
 
-	snprintf(decision->owner, sizeof(decision->owner), "%s",
-		 json_text_or(owner->json, "name", vport->name));
+	snprintf(decision->owner, sizeof(decision->owner), "%s", vport->name);
 	decision->owner_has_learned =
 		!owner->is_host &&
 		addr_listed(vport->addresses + nr_given, vport->nr_learned, &claim->address);

@@ -119,7 +119,7 @@ static const struct remote_vport *remote_holder(const struct learn *learn,
 
 	while ((other = claim_index_next(&learn->realised->remote.index, &search)))
 		if (search.found->bits == DFW_ADDR_BITS && other->liveness != LIVENESS_ENDED &&
-		    streq(json_text(other->json, "name"), refusal->decision.owner))
+		    streq(other->vport.name, refusal->decision.owner))
 			return other;
 	return NULL;
 }
@@ -266,8 +266,8 @@ static const char *describe_holder(const struct learn *learn, struct arena *aren
 	if (local && !spec_is_host(local->spec))
 		return arena_printf(arena, "VM %s", vm_name(local->spec->vm, owner));
 	if (remote && !remote->is_host)
-		return arena_printf(arena, "VM %s on host %s",
-				    vm_name(json_text(remote->json, "vm"), owner), remote->host);
+		return arena_printf(arena, "VM %s on host %s", vm_name(remote->vport.vm, owner),
+				    remote->host);
 	return conflict_party(owner, arena);
 }
 

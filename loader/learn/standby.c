@@ -64,7 +64,7 @@ static void read_remote_holder(const struct remote_vport *remote, struct holder 
 	size_t i;
 
 	*holder = (struct holder){.vport = remote->vport};
-	json_array_foreach (json_object_get(remote->json, "macs"), i, text)
+	json_array_foreach (json_object_get(remote_vport_json(remote), "macs"), i, text)
 		if (holder->nr_macs < DFW_VPORT_MACS && json_is_string(text) &&
 		    mac_parse(json_string_value(text), holder->macs[holder->nr_macs].bytes) == 0)
 			holder->nr_macs++;

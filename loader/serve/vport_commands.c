@@ -547,10 +547,9 @@ static int list_inventory(const struct dfwd_request *request, struct arena *aren
 	(void)arguments;
 	for (size_t i = 0; i < d->realised.remote.nr; i++) {
 		const struct remote_vport *remote = d->realised.remote.list[i];
-		const bool monitors = json_is_true(json_object_get(remote->json, "monitoring"));
 
-		add_mode(arena, &result->modes, remote->vport.name,
-			 json_text_or(remote->json, "mode", ""), remote->is_host && monitors);
+		add_mode(arena, &result->modes, remote->vport.name, remote->mode,
+			 remote->is_host && remote->monitoring);
 	}
 	for (size_t i = 0; i < d->vports.nr; i++) {
 		const struct vport_spec *spec = d->vports.list[i]->spec;

@@ -8,8 +8,10 @@
 bool spec_lacks_grant(const struct policy *policy, const struct vport_spec *spec, json_t *grant)
 {
 	_cleanup_json_ json_t *json = spec_to_json(spec);
-	const struct remote_vport changed = {
-		.json = json, .plain = true, .vport = vport_of_spec(spec)};
+	const struct remote_vport changed = {.decoded = json,
+					     .has_grant = grant != NULL,
+					     .plain = true,
+					     .vport = vport_of_spec(spec)};
 
 	if (json_object_update_new(json, json_pack("{s:O*}", "grant", grant)))
 		out_of_memory();

@@ -336,7 +336,8 @@ static void add_remote(struct round *round, const struct vport_spec *spec, size_
 {
 	const struct remote_vport *remote =
 		remote_vports_find(&round->editor->realised->remote, spec->uuid);
-	json_t *derived = remote ? derive_entry(round->editor, remote->json, nr_records) : NULL;
+	_cleanup_json_ json_t *entry = remote ? remote_vport_decode(remote) : NULL;
+	json_t *derived = entry ? derive_entry(round->editor, entry, nr_records) : NULL;
 
 	if (derived)
 		json_array_append_new(round->entries, derived);

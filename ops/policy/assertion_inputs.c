@@ -41,27 +41,25 @@ static int read_given_vport(const struct vport_document *vport, struct vport_spe
 int assertions_read_vports(const struct vport_document_list *vports, struct inventory *inventory)
 {
 	_cleanup_arena_ struct arena arena = {};
-	LIST_OF(const struct vport_spec *) specs = {};
 	struct hash_table names = {};
-	struct inventory_result answer = {};
 
+	inventory_reserve(inventory, vports->nr);
 	list_for_each (vport, vports) {
-		struct vport_spec *spec = must_have(spec_new());
+		_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
 		const int r = read_given_vport(vport, spec);
+		uint32_t number;
 
-		arena_on_free(&arena, spec_release, spec);
 		if (r < 0)
 			return r;
-		if (hash_table_add_name(&arena, &names, spec->name, spec) != spec)
+		if (!hash_table_number(&arena, &names, spec->name, strlen(spec->name), &number))
 			return fail_invalid("vport %s is listed twice", spec->name);
-		*list_push(&arena, &specs) = spec;
+		inventory_add(inventory, spec);
 		if (spec->mode[0])
-			*list_push(&arena, &answer.modes) =
-				(struct string_entry){spec->name, spec->mode};
+			*list_push(&inventory->arena, &inventory->modes) =
+				(struct string_entry){arena_strdup(&inventory->arena, spec->name),
+						      arena_strdup(&inventory->arena, spec->mode)};
 	}
-	answer.vports = inventory_pack(&arena, specs.items, specs.nr, &(struct remote_vports){});
-	return inventory_read(inventory,
-			      arena_take_json(&arena, record_encode(inventory_result, &answer)));
+	return inventory_complete(inventory);
 }
 
 void assertions_add_traffic(struct arena *arena, struct policy_bundle *bundle, const char *traffic)

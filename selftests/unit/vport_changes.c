@@ -474,7 +474,7 @@ static json_t *remote_vports_json(const struct remote_vports *vports)
 	_cleanup_json_ json_t *list = json_array();
 
 	for (size_t i = 0; i < vports->nr; i++)
-		if (json_array_append(list, vports->list[i]->json) < 0)
+		if (json_array_append(list, remote_vport_json(vports->list[i])) < 0)
 			return NULL;
 	return json_incref(list);
 }

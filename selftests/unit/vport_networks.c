@@ -159,7 +159,7 @@ static struct compiled *compile_alone(size_t tenant)
 
 	for (size_t i = 0; i < remote.nr; i++)
 		if (vport_in_space(&remote.list[i]->vport, space_of(tenant))) {
-			json_t *copy = json_deep_copy(remote.list[i]->json);
+			json_t *copy = json_deep_copy(remote_vport_json(remote.list[i]));
 
 			json_object_del(copy, "networks");
 			put(&own, copy);

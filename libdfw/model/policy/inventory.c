@@ -153,7 +153,7 @@ static struct candidate remote_candidate(struct remote_vport *vport)
 				  .entry = vport_is_machine(&vport->vport) ? NULL : vport,
 				  .uuid = vport->uuid,
 				  .share = vport->share,
-				  .vm = json_text(vport->json, "vm"),
+				  .vm = vport->vport.vm,
 				  .epoch = vport->epoch,
 				  .nr_learned = vport->vport.nr_learned,
 				  .liveness = vport->liveness};
@@ -327,20 +327,18 @@ int inventory_list(struct listing *listing, const struct policy *policy,
  * approval of reserved names, tags or addresses) to be compared with. */
 static void code_cluster_entry(struct codec *codec, struct remote_vport *entry)
 {
-	const char *json = NULL;
-
 	codec_string(codec, &entry->host);
 	codec_bool(codec, entry->learned_stale);
 	codec_bool(codec, entry->plain);
 	codec_bool(codec, entry->duplicate_claim);
 	codec_bool(codec, entry->over_quota);
-	if (json_object_get(entry->json, "grant"))
-		json = must_have(json_dumps(entry->json, JSON_COMPACT));
-	codec_optional_string(codec, &json);
-	if (!codec->decoding)
-		free((char *)json);
-	else if (json)
-		entry->json = arena_take_json(codec->arena, json_loads(json, 0, NULL));
+	codec_bool(codec, entry->has_grant);
+	if (!entry->has_grant)
+		return;
+	codec_string(codec, &entry->text);
+	codec_set(codec, entry->decoded,
+		  arena_take_json(codec->arena, json_loads(entry->text, 0, NULL)));
+	codec_require(codec, entry->decoded);
 }
 
 static void code_candidate(struct codec *codec, struct candidate *candidate,
@@ -446,6 +444,33 @@ int inventory_read(struct inventory *inventory, const json_t *answer)
 				  &inventory->modes);
 	if (r < 0)
 		return r;
+	return inventory_complete(inventory);
+}
+
+void inventory_reserve(struct inventory *inventory, size_t nr)
+{
+	*inventory = (struct inventory){};
+	inventory->unresolved.vports = arena_new(&inventory->arena, struct policy_vport, nr);
+	inventory->unresolved.candidates = arena_new(&inventory->arena, struct candidate, nr);
+}
+
+void inventory_add(struct inventory *inventory, const struct vport_spec *spec)
+{
+	struct listing *all = &inventory->unresolved;
+	struct policy_vport vport = vport_of_spec(spec);
+	struct candidate candidate = local_candidate(spec, NULL);
+	struct listing given = {.vports = &vport, .candidates = &candidate, .nr = 1}, copy = {};
+	_cleanup_(encoded_free) struct encoded message = {};
+
+	if (codec_encode(code_candidates, &given, &message) < 0 ||
+	    codec_decode(code_candidates, &copy, &message, &inventory->arena, SIZE_MAX) < 0)
+		out_of_memory();
+	all->vports[all->nr] = copy.vports[0];
+	all->candidates[all->nr++] = copy.candidates[0];
+}
+
+int inventory_complete(struct inventory *inventory)
+{
 	inventory->nr = inventory->unresolved.nr;
 	for (size_t i = 0; i < inventory->nr; i++)
 		if (inventory->unresolved.candidates[i].liveness == LIVENESS_VM_STOPPED)

@@ -65,6 +65,12 @@ const char *inventory_pack(struct arena *arena, const struct vport_spec *const *
 /* Reads dfwd's answer to the request "inventory". The caller adds the `members`.
  * Returns 0 or a negative errno. Call inventory_free() in both cases. */
 int inventory_read(struct inventory *inventory, const json_t *answer);
+/* Begins an inventory of at most `nr` vports that no daemon knows. Call inventory_free(). */
+void inventory_reserve(struct inventory *inventory, size_t nr);
+/* Adds a copy of what the analyses need of the spec, which is a small part of it. */
+void inventory_add(struct inventory *inventory, const struct vport_spec *spec);
+/* Resolves the conflicts among the added vports. Returns 0 or -ENOMEM. */
+int inventory_complete(struct inventory *inventory);
 /* Frees the contents. This is safe on a zero-initialised struct. */
 void inventory_free(struct inventory *inventory);
 #define _cleanup_inventory_ _cleanup_(inventory_free)

@@ -105,6 +105,7 @@ json_t *claims_duplicates(struct remote_vports *remote)
 	for (size_t i = 0; remote->any_duplicate && i < remote->nr; i++) {
 		const struct remote_vport *vport = remote->list[i];
 		const char *key = vport->host;
+		char uuid[UUID_TEXT_LEN];
 		size_t *nr_of_host;
 
 		if (!vport->seems_duplicate)
@@ -114,7 +115,7 @@ json_t *claims_duplicates(struct remote_vports *remote)
 		++*nr_of_host;
 		if (*nr_of_host <= DUPLICATES_PER_HOST &&
 		    json_object_size(duplicates) < DUPLICATES_MAX)
-			key = json_text(vport->json, "uuid");
+			key = uuid_format(vport->uuid, uuid);
 		json_object_set_new(duplicates, key, json_string(vport->host));
 	}
 	remote->any_duplicate = json_object_size(duplicates) > 0;
@@ -190,10 +191,11 @@ static bool is_subset(const json_t *part, const json_t *whole)
  * make a vport reserved on their own. */
 static bool exceeds_grant(const struct remote_vport *remote, const struct policy *policy)
 {
-	const json_t *grant = json_object_get(remote->json, "grant");
+	const json_t *json = remote->has_grant ? remote_vport_json(remote) : NULL;
+	const json_t *grant = json_object_get(json, "grant");
 	const json_t *tags = json_object_get(grant, "tags");
 	struct policy_tag more[SPEC_TAGS];
-	const json_t *networks = json_object_get(remote->json, "networks");
+	const json_t *networks = json_object_get(json, "networks");
 	struct policy_vport rest = {
 		.name = "", .tags = more, .networks = &(struct policy_network){}, .nr_networks = 1};
 
@@ -204,7 +206,7 @@ static bool exceeds_grant(const struct remote_vport *remote, const struct policy
 	    !is_subset(json_object_get(grant, "networks"), networks))
 		return true;
 	for (size_t i = 0; i < ARRAY_SIZE(address_keys); i++)
-		if (!is_subset(json_object_get(remote->json, address_keys[i]),
+		if (!is_subset(json_object_get(json, address_keys[i]),
 			       json_object_get(grant, address_keys[i])))
 			return true;
 	for (size_t i = 0; i < remote->vport.nr_tags && i < SPEC_TAGS; i++) {

@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "libdfw/model/vports/machines.h"
 #include "common/base/sorted.h"
+#include "libdfw/model/vports/vm.h"
 #include "libdfw/model/vports/vport.h"
 #include "policy/followed.h"
 
@@ -21,8 +22,37 @@ static void remote_vport_free(struct remote_vports *remote, struct remote_vport 
 	if (vport->is_host)
 		remote->nr_hosts--;
 	claim_index_remove(&remote->index, vport->keys, nr_claims(&vport->vport));
-	json_decref(vport->json);
+	json_decref(vport->decoded);
 	free(vport);
+}
+
+json_t *remote_vport_decode(const struct remote_vport *vport)
+{
+	if (vport->decoded || !vport->text)
+		return json_incref(vport->decoded);
+	return must_have(json_loads(vport->text, 0, NULL));
+}
+
+json_t *remote_vport_json(const struct remote_vport *vport)
+{
+	if (!vport->decoded)
+		((struct remote_vport *)vport)->decoded = remote_vport_decode(vport);
+	return vport->decoded;
+}
+
+struct vm_nic remote_vport_nic(struct arena *arena, const struct remote_vport *remote)
+{
+	const struct policy_vport *vport = &remote->vport;
+	const struct vm_nic nic = {
+		.vport = vport->name,
+		.id = tags_get(vport->tags, vport->nr_tags, FOLLOW_ID_TAG),
+		.vm = vport->vm,
+		.vm_id = remote->vm_id,
+		.host = remote->host,
+		.quarantined = tags_get(vport->tags, vport->nr_tags, POLICY_QUARANTINE) != NULL,
+	};
+
+	return vm_nic_complete(arena, nic);
 }
 
 enum liveness liveness_of(const json_t *json)
@@ -38,91 +68,116 @@ enum liveness liveness_of(const json_t *json)
 	return LIVENESS_NO_DEVICE;
 }
 
-/* Returns the space that the vport's name, profile and tags need. */
-static size_t vport_text_bytes(json_t *tags, const struct vport_spec *spec, const char *profile)
+/* A text to be copied into a vport's block, and the member that gets the copy. */
+struct vport_text {
+	const char **member;
+	const char *text;
+};
+
+/* Returns the space that the texts and the tags need. */
+static size_t vport_text_bytes(const struct vport_text *texts, size_t nr, json_t *tags)
 {
-	size_t bytes = strlen(spec->name) + strlen(spec->vm) + strlen(profile) + 3;
+	size_t bytes = 0;
 	const char *key;
 	json_t *value;
 
+	for (size_t i = 0; i < nr; i++)
+		bytes += strlen(texts[i].text) + 1;
 	json_object_foreach (tags, key, value)
 		bytes += strlen(key) + json_string_length(value) + 2;
 	return bytes;
 }
 
-/* Copies the text to *end, moves *end behind it, and returns the copy. */
-static const char *append_vport_text(char **end, const char *text)
+/* Copies the bytes to *end, moves *end behind them, and returns the copy. */
+static void *append_vport_bytes(char **end, const void *data, size_t bytes)
 {
-	const char *copy = *end;
+	void *copy = *end;
 
-	*end = stpcpy(*end, text) + 1;
+	*end = mempcpy(*end, data, bytes);
 	return copy;
 }
 
-/* Makes the vport, its arrays and its texts in one block, since each compile reads those of all
- * vports. `spec` was read from `json`. */
-static struct remote_vport *remote_vport_new(json_t *json, const struct vport_spec *spec)
+static const char *append_vport_text(char **end, const char *text)
 {
-	json_t *tags = json_object_get(json, "tags"), *value;
-	const char *profile = json_text_or(json, "profile", DEFAULT_PROFILE);
-	const size_t address_bytes = spec->nr_addresses * sizeof(*spec->addresses);
-	const size_t prefix_bytes = spec->nr_prefixes * sizeof(*spec->prefixes);
-	const size_t space_bytes = spec->nr_spaces * sizeof(*spec->spaces);
-	const size_t network_bytes = spec->nr_networks * sizeof(*spec->networks);
-	const size_t nr_keys = nr_claims(&(struct policy_vport){.nr_addresses = spec->nr_addresses,
-								.nr_prefixes = spec->nr_prefixes,
-								.nr_spaces = spec->nr_spaces});
-	struct remote_vport *new = must_have(malloc(
-		sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes + prefix_bytes +
-		space_bytes + network_bytes + json_object_size(tags) * sizeof(struct policy_tag) +
-		vport_text_bytes(tags, spec, profile)));
-	struct policy_tag *tag;
-	const char *key;
-	char *addresses, *rest, *texts;
+	return append_vport_bytes(end, text, strlen(text) + 1);
+}
 
-	tag = (struct policy_tag *)(new->keys + nr_keys);
-	addresses = (char *)(tag + json_object_size(tags));
-	rest = addresses + address_bytes + prefix_bytes;
-	*new = (struct remote_vport){
-		.json = json_incref(json),
-		.host = json_text(json, "host"),
-		.share = json_text_or(json, "share", ""),
+/* Returns a vport with those members that point to nothing. `spec` was read from `json`. */
+static struct remote_vport read_plain_members(const json_t *json, const struct vport_spec *spec)
+{
+	struct remote_vport vport = {
 		.epoch = spec->epoch,
 		.liveness = liveness_of(json),
 		.is_host = spec_is_host(spec),
 		.lost = json_is_true(json_object_get(json, "lost")),
 		.revoked = json_is_true(json_object_get(json, "revoked")),
 		.plain = json_is_true(json_object_get(json, "plain")),
+		.monitoring = json_is_true(json_object_get(json, "monitoring")),
+		.has_grant = json_object_get(json, "grant") != NULL,
 		.learned_stale = json_is_true(json_object_get(json, "learned_stale")),
 		.duplicate_claim = json_is_true(json_object_get(json, "duplicate_claim")),
 		.over_quota = json_is_true(json_object_get(json, "over_quota")),
-		.vport = {.tags = tag,
-			  .addresses = memcpy(addresses, spec->addresses, address_bytes),
-			  .nr_addresses = spec->nr_addresses,
+		.vport = {.nr_addresses = spec->nr_addresses,
 			  .nr_learned = spec->nr_learned,
 			  .only_learned = vport_of_spec(spec).only_learned,
 			  .learns_by_default = spec_learns_by_default(spec),
-			  .prefixes =
-				  memcpy(addresses + address_bytes, spec->prefixes, prefix_bytes),
 			  .nr_prefixes = spec->nr_prefixes,
-			  .spaces = memcpy(rest, spec->spaces, space_bytes),
 			  .nr_spaces = spec->nr_spaces,
-			  .networks = memcpy(rest + space_bytes, spec->networks, network_bytes),
 			  .nr_networks = spec->nr_networks},
 	};
-	texts = rest + space_bytes + network_bytes;
-	new->vport.name = append_vport_text(&texts, spec->name);
-	new->vport.vm = append_vport_text(&texts, spec->vm);
-	new->vport.profile = append_vport_text(&texts, profile);
-	memcpy(new->uuid, spec->uuid, sizeof(new->uuid));
+
+	memcpy(vport.uuid, spec->uuid, sizeof(vport.uuid));
+	return vport;
+}
+
+/* Makes the vport, its arrays and its texts in one block, since each compile reads those of all
+ * vports. `text` and `spec` are other forms of `json`. */
+static struct remote_vport *remote_vport_new(json_t *json, const char *text,
+					     const struct vport_spec *spec)
+{
+	struct remote_vport head = read_plain_members(json, spec), *new;
+	const json_t *first_mac = json_array_get(json_object_get(json, "macs"), 0);
+	const struct vport_text texts[] = {
+		{&head.vport.name, spec->name},
+		{&head.vport.vm, spec->vm},
+		{&head.vport.profile, json_text_or(json, "profile", DEFAULT_PROFILE)},
+		{&head.host, json_text(json, "host")},
+		{&head.share, json_text_or(json, "share", "")},
+		{&head.mode, json_text_or(json, "mode", "")},
+		{&head.vm_id, json_text_or(json, "vm_id", "")},
+		{&head.first_mac, string_or(json_string_value(first_mac), "")},
+		{&head.text, text},
+	};
+	json_t *tags = json_object_get(json, "tags"), *value;
+	const size_t address_bytes = spec->nr_addresses * sizeof(*spec->addresses);
+	const size_t prefix_bytes = spec->nr_prefixes * sizeof(*spec->prefixes);
+	const size_t space_bytes = spec->nr_spaces * sizeof(*spec->spaces);
+	const size_t network_bytes = spec->nr_networks * sizeof(*spec->networks);
+	const size_t nr_keys = nr_claims(&head.vport);
+	struct policy_tag *tag;
+	const char *key;
+	char *end;
+
+	new = must_have(malloc(sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes +
+			       prefix_bytes + space_bytes + network_bytes +
+			       json_object_size(tags) * sizeof(*tag) +
+			       vport_text_bytes(texts, ARRAY_SIZE(texts), tags)));
+	head.vport.tags = tag = (struct policy_tag *)(new->keys + nr_keys);
+	end = (char *)(tag + json_object_size(tags));
+	head.vport.addresses = append_vport_bytes(&end, spec->addresses, address_bytes);
+	head.vport.prefixes = append_vport_bytes(&end, spec->prefixes, prefix_bytes);
+	head.vport.spaces = append_vport_bytes(&end, spec->spaces, space_bytes);
+	head.vport.networks = append_vport_bytes(&end, spec->networks, network_bytes);
 	json_object_foreach (tags, key, value) {
 		if (!json_is_string(value) ||
 		    (!spec_is_host(spec) && strcmp(key, POLICY_HOST) == 0))
 			continue;
-		tag[new->vport.nr_tags].key = append_vport_text(&texts, key);
-		tag[new->vport.nr_tags++].value =
-			append_vport_text(&texts, json_string_value(value));
+		tag[head.vport.nr_tags].key = append_vport_text(&end, key);
+		tag[head.vport.nr_tags++].value = append_vport_text(&end, json_string_value(value));
 	}
+	for (size_t i = 0; i < ARRAY_SIZE(texts); i++)
+		*texts[i].member = append_vport_text(&end, texts[i].text);
+	*new = head;
 	claims_of_vport(&new->vport, new->uuid, new, new->keys);
 	return new;
 }
@@ -227,11 +282,25 @@ bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16])
 	return true;
 }
 
+/* `text` is that of `json`. Equal objects may list their members in different orders. */
+static bool is_described_by(const struct remote_vport *vport, const json_t *json, const char *text)
+{
+	_cleanup_json_ json_t *own = NULL;
+
+	if (streq(vport->text, text))
+		return true;
+	if (strlen(vport->text) != strlen(text))
+		return false;
+	own = remote_vport_decode(vport);
+	return json_equal(own, json);
+}
+
 /* Returns whether the list has changed. An invalid entry comes from a faulty host. Only that entry
  * is left out: otherwise one such host would keep all others from learning each other's vports. */
 static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t *left_out)
 {
 	_cleanup_spec_ struct vport_spec *spec = NULL;
+	_cleanup_free_ char *text = NULL;
 	uint8_t uuid[16] = {};
 	struct remote_vport *vport = NULL;
 	size_t at;
@@ -246,7 +315,8 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 		else
 			json_object_del(json, "learned_stale");
 	}
-	if (vport && json_equal(vport->json, json))
+	text = must_have(json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY));
+	if (vport && is_described_by(vport, json, text))
 		return false;
 	if (spec_from_json(json, &spec) < 0 || !json_text_or(json, "host", "")[0]) {
 		++*left_out;
@@ -255,7 +325,7 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 	if (ARRAY_GROW(&remote->list, remote->nr, &remote->capacity, 64) < 0)
 		out_of_memory();
 	spec_derive_spaces(spec, json_text(json, "host"));
-	vport = remote_vport_new(json, spec);
+	vport = remote_vport_new(json, text, spec);
 	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
 	claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport));
 	note_change(remote, vport);
@@ -435,5 +505,5 @@ json_t *remote_vports_named(const struct remote_vports *remote, const char *name
 			best = vport;
 	if (!best)
 		return NULL;
-	return best->json;
+	return remote_vport_json(best);
 }

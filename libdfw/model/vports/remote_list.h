@@ -15,6 +15,7 @@
 #include "policy/policy.h"
 #include "common/base/uuid.h"
 
+struct arena;
 struct machine_set;
 struct vport_spec;
 
@@ -39,9 +40,15 @@ enum liveness liveness_of(const json_t *json);
 /* Another host's vport, with the fields that the policy's groups need. Its claims are its name and
  * its addresses, over which it may conflict with other vports. */
 struct remote_vport {
-	json_t *json; /* owned; the source of the other members, which may point into it */
+	/* Its description as JSON text, from which the other members are read. As a json_t it takes
+	 * ten times the memory, so only remote_vport_json() fills `decoded`. */
+	const char *text;
+	json_t *decoded;
 	const char *host;
 	const char *share;
+	const char *mode;
+	const char *vm_id;
+	const char *first_mac;
 	uint8_t uuid[16];
 	uint64_t epoch;
 	enum liveness liveness;
@@ -49,6 +56,8 @@ struct remote_vport {
 	bool learned_stale; /* no dfwd confirms its learned addresses, so they lose to others */
 	bool is_host;	    /* the vport protects its host itself, not a VM */
 	bool plain;	    /* its host lacks the operator role */
+	bool monitoring;    /* it drops nothing, whatever the cause */
+	bool has_grant;
 
 	/* Of two VMs with one address, the one that ran first keeps it (A7 in
 	 * docs/dev/sync-design.md). */
@@ -67,6 +76,14 @@ struct remote_vport {
 	char alias[DFW_VPORT_NAME_LEN + UUID_TEXT_LEN];
 	struct claim_key keys[]; /* its nr_claims() keys in the list's index */
 };
+
+/* Returns the vport's description, which the vport then keeps; NULL for a machine outside. */
+json_t *remote_vport_json(const struct remote_vport *vport);
+/* Likewise, but the caller frees it. This is for loops over all vports. */
+json_t *remote_vport_decode(const struct remote_vport *vport);
+
+/* Tells to which VM the vport belongs. The texts are in the arena. */
+struct vm_nic remote_vport_nic(struct arena *arena, const struct remote_vport *remote);
 
 /* The vports that dfwsyncd has reported. dfwd saves them in state.db. */
 struct remote_vports {
@@ -91,8 +108,8 @@ struct remote_vports {
 /* Frees the list's contents. */
 void remote_vports_free(struct remote_vports *remote);
 
-/* Adds or replaces the vports of an array in dfwsyncd's form, and keeps references to them. An
- * invalid one is logged and left out. Returns the number of changes. */
+/* Adds or replaces the vports of an array in dfwsyncd's form. An invalid one is logged and left
+ * out. Returns the number of changes. */
 int remote_vports_put(struct remote_vports *remote, const json_t *vports);
 /* Removes the vport. Returns whether it was there. */
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
