@@ -22,7 +22,8 @@ state() {
     ctl -j vport list | jq -c 'map([.name, .dev, .macs, .ips, .tags, .profile, .vlans])'
     { ctl -j status || :; } | jq -c '[.guards, .followers]'
     ctl policy show
-    in_host nft --stateless list ruleset
+    # The number of the guards' device group changes whenever a device may have taken it away.
+    in_host nft --stateless list ruleset | sed -E 's/(ifgroup( !=)?) [0-9]+/\1 GROUP/'
     ls "$TMP/units"
 }
 as_before() { diff "$TMP/before" <(state) >"$TMP/diff" || because "$(cat "$TMP/diff")"; }

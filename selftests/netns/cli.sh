@@ -236,7 +236,7 @@ opened() {
         ctl vport set vm1 --dev tap1 >/dev/null &&
         [[ $(ctl vport del vm1) == \
             "vport vm1 deleted: its VM is open now, nothing filters tap1" ]] &&
-        ctl "${vm1[@]}" >/dev/null && echo "" >"$TMP/none" &&
+        ctl "${vm1[@]}" >/dev/null && echo "[]" >"$TMP/none" &&
         [[ $(ctl vport apply --prune --force=running-vm "$TMP/none") == \
             *"nothing filters tap1 any more"* ]] &&
         ctl "${vm1[@]}" --ip "${VM_IP6[1]}" --tag app=web >/dev/null ||

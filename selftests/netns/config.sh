@@ -124,7 +124,7 @@ twice() {
         wrong_line 3 mode <<<$'[uplinks "eth0"]\nmode = auto\nmode = native'
 }
 it "a key that is given twice is an error, also in two pieces of [daemon]" twice
-tags() { wrong_line 4 '"a"' <<<$'[vports "x*"]\ntag = a=b\ntag = b=b\ntag = a = c'; }
+tags() { wrong_line 4 '"a"' <<<$'[vports "x*"]\ntag = a=b\ntag = b=b\ntag = a=c'; }
 it "two values of one tag are an error" tags
 header() {
     wrong_line 1 "must be" <<<$'[demon]\nlog-limit = 1' &&
