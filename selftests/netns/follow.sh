@@ -119,7 +119,7 @@ it "lint names no rule of the follower" linted
 kept() {
     kill -STOP "$FOLLOWER"
     apply <<<"ssh: allow in service ssh" && ctl rule add allow in service dns >/dev/null 2>&1 &&
-        opens "$WIRE" "${VM_IP[1]}" 82 && ctl policy show | apply &&
+        opens "$WIRE" "${VM_IP[1]}" 82 && ctl policy show | apply && ctl policy show | apply &&
         grep -q unchanged "$TMP/out" && apply <<<'{"defaults": {"in": {"action": "drop"}}}' &&
         opens "$WIRE" "${VM_IP[1]}" 82 &&
         refuses 2 "dfw-follow writes" ctl rule del proxmox/101.net0.in.101-4
@@ -142,7 +142,7 @@ listed() {
 }
 it "a list of vports keeps the follower's tags" listed
 only_own() {
-    holds '.removed == ["own"]' vport apply --prune --dry-run - </dev/null >/dev/null
+    holds '.removed == ["own"]' vport apply --prune --dry-run - <<<"[]" >/dev/null
 }
 it "a list does not prune the follower's vports" only_own
 snapshot() {
