@@ -338,7 +338,7 @@ static int answer_verb(struct api_monitor *monitor, int verb, const json_t *requ
 		       struct list_text *list)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct user_profile profile;
+	struct user_profile profile = {};
 	struct api_user *user = &profile.user;
 	char session[SESSION_TEXT_LEN];
 	int r;
