@@ -48,16 +48,16 @@ restarts() {
 it "a host has them after a restart" restarts
 it "a block holds beside them" blocks 7001
 
-# noisy_rows ROUND: gives 3,000 machines 1,200 bytes each that do not compress.
+# noisy_rows ROUND: gives 2,000 machines 1,200 bytes each that do not compress.
 noisy_rows() {
     echo name,k1,k2,k3,k4,k5,k6
-    head -c $((3000 * 900)) /dev/urandom | base64 -w 200 | tr +/ xy | paste -d , - - - - - - |
-        awk -v first=$(($1 * 3000)) '{ print "m" first + NR "," $0 }'
+    head -c $((2000 * 900)) /dev/urandom | base64 -w 200 | tr +/ xy | paste -d , - - - - - - |
+        awk -v first=$(($1 * 2000)) '{ print "m" first + NR "," $0 }'
 }
 # The records that exist may grow, but no new one is taken beyond the inventory's share.
 swells() {
     local round
-    for round in {0..9}; do
+    for round in {0..13}; do
         noisy_rows "$round" >"$TMP/rows.csv" && imports || return 1
     done
     runs a machine del m49999 && refuses 1 "its share" ctl_on b status &&
