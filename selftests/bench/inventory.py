@@ -27,20 +27,21 @@ AT_ONCE = 500  # short-lived VMs
 ROAMER = ("--dev", "roamer", "--mac", "02:00:02:00:00:01", "--ip", "172.22.0.1")
 
 Row = dict[str, object]
-Command = Callable[[Fleet], list[str]]  # returns the words of a fleet's next command
+Command = Callable[["LeanFleet"], list[str]]  # returns the words of a fleet's next command
 
 
 class LeanFleet(Fleet):
     profiles = "profile default { max-flows 1024; max-half-open 64 }\n"
+    records = 0  # the VMs or the machines outside that an import changes
 
 
-def spent_ms(fleet: Fleet) -> float:
+def spent_ms(fleet: LeanFleet) -> float:
     commands = resource.getrusage(resource.RUSAGE_CHILDREN)
     daemons = sum(work_ms(daemon.pid) for host in fleet.hosts for daemon in host.daemons.values())
     return float(1000 * (commands.ru_utime + commands.ru_stime) + daemons)
 
 
-def rest_rates(fleets: Sequence[Fleet]) -> list[float]:
+def rest_rates(fleets: Sequence[LeanFleet]) -> list[float]:
     """Returns each fleet's ms a second while nothing changes."""
     begin, before = time.monotonic(), [spent_ms(fleet) for fleet in fleets]
     time.sleep(REST)
@@ -48,7 +49,7 @@ def rest_rates(fleets: Sequence[Fleet]) -> list[float]:
             for fleet, then in zip(fleets, before, strict=True)]
 
 
-def cost_ms(fleet: Fleet, command: Command, nr: int, at_rest: float) -> float:
+def cost_ms(fleet: LeanFleet, command: Command, nr: int, at_rest: float) -> float:
     """Runs the command so often, and returns its mean cost."""
     begin, before = time.monotonic(), spent_ms(fleet)
     for _ in range(nr):
@@ -68,71 +69,84 @@ def ratio_rows(name: str, unit: str, figures: dict[str, float], limit: float) ->
 
 # ---- Commands ------------------------------------------------------------------------------------
 
-def median_costs(fleets: Sequence[Fleet], command: Command, nr: int,
+def median_costs(fleets: Sequence[LeanFleet], command: Command, nr: int,
                  rounds: int) -> dict[str, float]:
-    """Returns the command's cost by the size of the fleet."""
+    """Returns the command's cost by the number of records."""
     progress(command.__name__)
     rates = dict(zip(fleets, rest_rates(fleets), strict=True))
     runs = [{fleet: cost_ms(fleet, command, nr, rates[fleet]) for fleet in fleets}
             for _ in range(rounds)]
-    return {f"{fleet.size:,}": statistics.median(run[fleet] for run in runs) for fleet in fleets}
+    return {f"{fleet.records:,}": statistics.median(run[fleet] for run in runs) for fleet in fleets}
 
 
-def next_application(fleet: Fleet) -> int:
+def next_application(fleet: LeanFleet) -> int:
     """Each command moves what it names into another group of the policy."""
     return int(next(fleet.turns) + 2)
 
 
-def set_vm(fleet: Fleet) -> list[str]:
+def set_vm(fleet: LeanFleet) -> list[str]:
     name = fleet.hosts[1].vports[1].name
     return ["vm", "set", name, "--tag", f"app=a{next_application(fleet) % GROUPS},role=red"]
 
 
-def set_machine(fleet: Fleet) -> list[str]:
+def set_machine(fleet: LeanFleet) -> list[str]:
     return ["machine", "set", "m1", "--tag", f"app=a{next_application(fleet) % GROUPS}"]
 
 
-def import_vms(fleet: Fleet) -> list[str]:
+def import_vms(fleet: LeanFleet) -> list[str]:
     shift = next_application(fleet)
     rows = [f"{vport.name},a{(vport.number + shift) % GROUPS}\n"
             for host in fleet.hosts for vport in host.vports]
     return ["vm", "import", fleet.hosts[0].file("vms.csv", "name,app\n" + "".join(rows))]
 
 
-def import_machines(fleet: Fleet) -> list[str]:
+def import_machines(fleet: LeanFleet) -> list[str]:
     shift = next_application(fleet)
     rows = [f"m{i},172.20.{i // 250}.{i % 250 + 1},a{(i + shift) % GROUPS}\n"
-            for i in range(fleet.size)]
+            for i in range(fleet.records)]
     return ["vm", "import", fleet.hosts[0].file("machines.csv", "name,ip,app\n" + "".join(rows)),
             "--outside"]
 
 
-def command_rows(options: argparse.Namespace) -> list[Row]:
-    sizes = [max(size // options.shrink, HOSTS * LIVE) for size in (10000, 1000, 100)]
-    large, middle, small = fleets = [LeanFleet(name, place.BUILD, HOSTS, size)
-                                     for name, size in zip("lms", sizes, strict=True)]
+def compared(what: str, fleets: Sequence[LeanFleet], change: Command, import_all: Command,
+             rounds: int) -> list[Row]:
+    large, middle, small = fleets
     large.settle()
     time.sleep(AT_REST)
-
-    def compared(what: str, change: Command, import_all: Command) -> list[Row]:
-        sets = median_costs((large, small), change, SETS, options.rounds)
-        imports = median_costs((large, middle), import_all, 1, options.rounds)
-        return (ratio_rows(f"{what} set", "ms", sets, SET_LIMIT) +
-                ratio_rows(f"{what} import", "ms", imports, IMPORT_LIMIT))
-
-    rows = compared("vm", set_vm, import_vms)
-    for fleet in fleets:
-        fleet.hosts[0].ctl(*import_machines(fleet))
-    large.settle()
-    rows += compared("machine", set_machine, import_machines)
+    sets = median_costs((large, small), change, SETS, rounds)
+    imports = median_costs((large, middle), import_all, 1, rounds)
     for fleet in fleets:
         fleet.end()
-    return rows
+    return (ratio_rows(f"{what} set", "ms", sets, SET_LIMIT) +
+            ratio_rows(f"{what} import", "ms", imports, IMPORT_LIMIT))
+
+
+def sizes(options: argparse.Namespace) -> dict[str, int]:
+    """The number of records, by the name of the fleet."""
+    return {name: max(size // options.shrink, HOSTS * LIVE)
+            for name, size in (("l", 10000), ("m", 1000), ("s", 100))}
+
+
+def vm_rows(options: argparse.Namespace) -> list[Row]:
+    fleets = [LeanFleet(name, place.BUILD, HOSTS, size) for name, size in sizes(options).items()]
+    for fleet in fleets:
+        fleet.records = fleet.size
+    return compared("vm", fleets, set_vm, import_vms, options.rounds)
+
+
+def machine_rows(options: argparse.Namespace) -> list[Row]:
+    fleets = []
+    for name, size in sizes(options).items():
+        fleet = LeanFleet("o" + name, place.BUILD, HOSTS, HOSTS * LIVE)
+        fleet.records = size
+        fleet.hosts[0].ctl(*import_machines(fleet))
+        fleets.append(fleet)
+    return compared("machine", fleets, set_machine, import_machines, options.rounds)
 
 
 # ---- VMs that come and go ------------------------------------------------------------------------
 
-def returning_ms(fleet: Fleet, nr: int) -> float:
+def returning_ms(fleet: LeanFleet, nr: int) -> float:
     """Lets a VM with tags return so often. Returns the cost of a return."""
     host, before = fleet.hosts[0], spent_ms(fleet)
     for _ in range(nr):
@@ -156,7 +170,7 @@ def return_rows(options: argparse.Namespace) -> list[Row]:
                       AGEING_LIMIT)
 
 
-def syncd_mib(fleet: Fleet) -> float:
+def syncd_mib(fleet: LeanFleet) -> float:
     """The resident memory of the largest dfwsyncd."""
     def pages(pid: int) -> int:
         with open(f"/proc/{pid}/statm", encoding="ascii") as file:
@@ -166,7 +180,7 @@ def syncd_mib(fleet: Fleet) -> float:
     return most * resource.getpagesize() / 2**20
 
 
-def live_and_die(fleet: Fleet, numbers: range) -> None:
+def live_and_die(fleet: LeanFleet, numbers: range) -> None:
     """Gives the second host VMs that no operator has described, and deletes them."""
     host = fleet.hosts[1]
     lasting = "".join(" ".join(vport.words()) + "\n" for vport in host.vports)
@@ -192,7 +206,7 @@ def churn_rows(options: argparse.Namespace) -> list[Row]:
             ratio_rows("status", "ms", dict(reversed(status.items())), AGEING_LIMIT))
 
 
-SECTIONS = {"commands": command_rows, "returns": return_rows, "churn": churn_rows}
+SECTIONS = {"vms": vm_rows, "machines": machine_rows, "returns": return_rows, "churn": churn_rows}
 
 
 def inventory_rows(options: argparse.Namespace) -> list[Row]:
