@@ -235,21 +235,13 @@ static void compare_denial(struct comparison *comparison, const struct rule *rul
 	note_lost_rows(comparison, rule);
 }
 
-static bool has_exclusions(const struct operand_list *list)
-{
-	list_for_each (operand, list)
-		if (operand->negated || operand_has_exceptions(operand))
-			return true;
-	return false;
-}
-
 /* An allowance holds back whom it excludes. */
 static void compare_exclusions(struct comparison *comparison, const struct rule *rule,
 			       const struct operand_list *end)
 {
 	uint64_t *admitted = comparison->kept.scope;
 
-	if (!has_exclusions(end))
+	if (!operands_exclude(end))
 		return;
 	selection_of_excluded(&comparison->before, end, comparison->lost);
 	selection_of_list(&comparison->after, end, admitted);

@@ -79,19 +79,32 @@ static void add_some_members(struct samples *samples, const struct packed_list *
 	}
 }
 
-void samples_add_named(struct samples *samples, const struct policy *policy,
-		       const struct group_members *members, const struct prefix_list *near)
+void samples_add_groups(struct samples *samples, const struct policy *policy,
+			const struct group_members *members, const struct prefix_list *near)
 {
 	list_for_each (group, &policy->groups) {
+		if (!(*group)->has_addresses && !(*group)->excepts_addresses)
+			continue;
 		add_operands(samples, &(*group)->members, near);
 		add_operands(samples, &(*group)->exceptions, near);
 	}
-	for (size_t i = 0; i < policy->nr_rules; i++) {
-		add_operands(samples, &policy->rules[i]->from, near);
-		add_operands(samples, &policy->rules[i]->to, near);
-	}
 	for (size_t i = 0; i < members->nr_groups; i++)
 		add_some_members(samples, &members->groups[i].list, near);
+}
+
+void samples_add_ends(struct samples *samples, const struct rule *rule,
+		      const struct prefix_list *near)
+{
+	add_operands(samples, &rule->from, near);
+	add_operands(samples, &rule->to, near);
+}
+
+void samples_add_named(struct samples *samples, const struct policy *policy,
+		       const struct group_members *members, const struct prefix_list *near)
+{
+	samples_add_groups(samples, policy, members, near);
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		samples_add_ends(samples, policy->rules[i], near);
 }
 
 static int compare_addresses(const void *a, const void *b)

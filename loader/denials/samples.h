@@ -31,6 +31,11 @@ void samples_add_prefix(struct samples *samples, const struct dfw_addr *address,
  * Unless `near` is NULL, it takes only those that overlap one of these sorted prefixes. */
 void samples_add_named(struct samples *samples, const struct policy *policy,
 		       const struct group_members *members, const struct prefix_list *near);
+/* The two parts of samples_add_named(): all that is in groups, and what one rule names itself. */
+void samples_add_groups(struct samples *samples, const struct policy *policy,
+			const struct group_members *members, const struct prefix_list *near);
+void samples_add_ends(struct samples *samples, const struct rule *rule,
+		      const struct prefix_list *near);
 
 /* Removes the addresses that were added twice. */
 void samples_drop_repeated(struct samples *samples);
@@ -42,6 +47,15 @@ static inline size_t samples_stranger(const struct samples *samples)
 
 /* Returns "vport NAME", "machine NAME" or the address of a row other than the stranger's. */
 const char *samples_row_text(const struct samples *samples, size_t row);
+
+/* Whether the list has `not`, by itself or in a group. */
+static inline bool operands_exclude(const struct operand_list *list)
+{
+	list_for_each (operand, list)
+		if (operand->negated || operand_has_exceptions(operand))
+			return true;
+	return false;
+}
 
 /* The samples under one policy and one state of the groups. */
 struct selection {

@@ -7,22 +7,14 @@
 /* The rows at the ends of a rule. */
 struct sides {
 	struct selection selection;
-	struct samples samples;
 	uint64_t *from, *to;
 };
 
-/* The retagged vports keep their rows, and all others follow. */
 static void sides_init(struct sides *sides, const struct realised *realised,
-		       const struct samples *retagged)
+		       const struct samples *samples)
 {
-	*sides = (struct sides){.samples.arena = retagged->arena};
-	list_for_each (vport, &retagged->vports)
-		samples_add_vport(&sides->samples, vport);
-	samples_add_estate(&sides->samples, realised);
-	samples_add_named(&sides->samples, realised->policy, &realised->members, NULL);
-	samples_drop_repeated(&sides->samples);
-	sides->selection = (struct selection){&sides->samples, realised->policy,
-					      .members = &realised->members};
+	sides->selection =
+		(struct selection){samples, realised->policy, .members = &realised->members};
 	selection_init(&sides->selection);
 	sides->from = selection_new_bitmap(&sides->selection);
 	sides->to = selection_new_bitmap(&sides->selection);
@@ -57,7 +49,7 @@ static bool may_meet(const struct samples *samples, const uint64_t *a, const uin
 
 static bool may_admit(const struct sides *denied, const struct sides *allowed, size_t nr_retagged)
 {
-	const struct samples *samples = &denied->samples;
+	const struct samples *samples = denied->selection.samples;
 
 	if (meet_below(denied->from, allowed->from, nr_retagged) &&
 	    may_meet(samples, denied->to, allowed->to))
@@ -66,26 +58,114 @@ static bool may_admit(const struct sides *denied, const struct sides *allowed, s
 	       may_meet(samples, denied->from, allowed->from);
 }
 
+static bool shares_service(const struct rule *rule, const struct rule_list *denials)
+{
+	list_for_each (denial, denials)
+		if (rule_pairs_share_service(rule, *denial))
+			return true;
+	return false;
+}
+
+/* Lists the allowances that have a service of a denial, and a retagged vport at one end. */
+static struct rule_list find_allowances(const struct realised *realised,
+					const struct samples *retagged,
+					const struct rule_list *denials)
+{
+	const struct policy *policy = realised->policy;
+	const size_t nr = retagged->vports.nr;
+	struct rule_list found = {};
+	struct sides sides;
+
+	sides_init(&sides, realised, retagged);
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (rule->action != DFW_ACTION_ALLOW || !shares_service(rule, denials))
+			continue;
+		sides_select(&sides, rule);
+		if (next_set_bit(sides.from, 0, nr) < nr || next_set_bit(sides.to, 0, nr) < nr)
+			*list_push(retagged->arena, &found) = rule;
+	}
+	return found;
+}
+
+/* Adds the vports at the denials' ends. No others can be the peers that these hold back. */
+static void add_denied_vports(struct samples *peers, const struct realised *realised,
+			      const struct rule_list *denials)
+{
+	struct samples estate = {.arena = peers->arena};
+	struct sides sides;
+
+	samples_add_estate(&estate, realised);
+	sides_init(&sides, realised, &estate);
+	list_for_each (denial, denials) {
+		sides_select(&sides, *denial);
+		for (size_t row = 0; row < estate.vports.nr; row++)
+			if (bitmap_test(sides.from, row) || bitmap_test(sides.to, row))
+				samples_add_vport(peers, &estate.vports.items[row]);
+	}
+}
+
+/* Returns whether exclusions might take all of these addresses from an end that has others. */
+static bool add_addresses_of(struct samples *peers, const struct rule_list *rules)
+{
+	bool excludes = false;
+
+	list_for_each (rule, rules) {
+		samples_add_ends(peers, *rule, NULL);
+		excludes |= operands_exclude(&(*rule)->from) || operands_exclude(&(*rule)->to);
+	}
+	return excludes;
+}
+
+static void add_addresses(struct samples *peers, const struct realised *realised,
+			  const struct rule_list *denials, const struct rule_list *allowances)
+{
+	if (add_addresses_of(peers, denials) || add_addresses_of(peers, allowances))
+		samples_add_named(peers, realised->policy, &realised->members, NULL);
+	else
+		samples_add_groups(peers, realised->policy, &realised->members, NULL);
+	samples_drop_repeated(peers);
+}
+
+/* The retagged vports keep their rows, and the peers follow. */
+static const struct samples *with_peers(const struct samples *retagged, const struct samples *peers)
+{
+	struct samples *all = arena_new(retagged->arena, struct samples, 1);
+
+	all->arena = retagged->arena;
+	all->addresses = peers->addresses;
+	list_for_each (vport, &retagged->vports)
+		samples_add_vport(all, vport);
+	list_for_each (vport, &peers->vports)
+		samples_add_vport(all, vport);
+	return all;
+}
+
 bool still_denied(const struct realised *realised, const struct samples *before,
 		  const struct samples *after, const struct rule_list *denials)
 {
 	const struct policy *policy = realised->policy;
+	struct samples peers = {.arena = before->arena};
+	struct rule_list allowances;
 	struct sides denied, allowed;
 
 	if (denials->nr > DENIALS_MAX || policy->defaults[DFW_IN].action == DFW_ACTION_ALLOW ||
 	    policy->defaults[DFW_OUT].action == DFW_ACTION_ALLOW)
 		return false;
-	sides_init(&denied, realised, before);
-	sides_init(&allowed, realised, after);
+	allowances = find_allowances(realised, after, denials);
+	if (!allowances.nr)
+		return true;
+	add_denied_vports(&peers, realised, denials);
+	add_addresses(&peers, realised, denials, &allowances);
+	sides_init(&denied, realised, with_peers(before, &peers));
+	sides_init(&allowed, realised, with_peers(after, &peers));
 	list_for_each (denial, denials) {
 		sides_select(&denied, *denial);
-		for (size_t i = 0; i < policy->nr_rules; i++) {
-			const struct rule *rule = policy->rules[i];
-
-			if (rule->action != DFW_ACTION_ALLOW ||
-			    !rule_pairs_share_service(rule, *denial))
+		list_for_each (rule, &allowances) {
+			if (!rule_pairs_share_service(*rule, *denial))
 				continue;
-			sides_select(&allowed, rule);
+			sides_select(&allowed, *rule);
 			if (may_admit(&denied, &allowed, before->vports.nr))
 				return false;
 		}
