@@ -7,6 +7,7 @@
 #include "follow/core/loop.h"
 #include "follow/kubernetes/services.h"
 
+#define API_SERVICE   "default/kubernetes"
 #define CLOSING_BYTES (1L << 20)
 #define BLOCKS_ASKED  4096 /* addresses in one request */
 #define PORTS_ASKED   64   /* dfwd judges each for all pods, and must stay responsive */
@@ -25,7 +26,23 @@ static void add_addresses(struct arena *arena, struct service_address_list *list
 			  const struct string_list *addresses, uint16_t port)
 {
 	list_for_each (address, addresses)
-		*list_push(arena, list) = (struct service_address){*address, port};
+		*list_push(arena, list) = (struct service_address){*address, .port = port};
+}
+
+static bool is_of_node(const struct translation *t, const char *address)
+{
+	dict_for_each (node, &t->nodes.by_name)
+		if (string_list_has(&node->addresses, address))
+			return true;
+	return false;
+}
+
+/* The API server is a part of the cluster, even where it runs on no node. */
+static bool is_outside(const struct translation *t, const struct frontend_port *at,
+		       const char *address)
+{
+	return !dict_has(&at->all->pods, address) &&
+	       !streq(at->frontend->service.title, API_SERVICE) && !is_of_node(t, address);
 }
 
 static struct service_port describe_port(const struct translation *t, struct arena *arena,
@@ -49,6 +66,8 @@ static struct service_port describe_port(const struct translation *t, struct are
 			add_addresses(arena, &port.endpoints, &slice->addresses,
 				      (uint16_t)target->value);
 	}
+	list_for_each (endpoint, &port.endpoints)
+		endpoint->is_outside = is_outside(t, at, endpoint->address);
 	return port;
 }
 

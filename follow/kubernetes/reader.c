@@ -501,14 +501,22 @@ static void report_conflicts(struct follow *follow, const struct service_denial_
 	_cleanup_arena_ struct arena arena = {};
 	struct follow_object object = {};
 
-	list_for_each (denial, denials)
+	list_for_each (denial, denials) {
+		if (denial->doubt)
+			strings_add(&arena, &object.warnings,
+				    arena_printf(&arena,
+						 "%s is closed, since the rule %s may deny an "
+						 "endpoint by its host name, DSCP or source port: "
+						 "allow the endpoint in an earlier rule to open it",
+						 denial->key, denial->doubt));
 		if (denial->conflict)
 			strings_add(&arena, &object.errors,
 				    arena_printf(&arena,
 						 "%s: the rule %s it the Service: change that to "
 						 "`pass`, or put it first",
 						 denial->key, denial->conflict));
-	if (object.errors.nr > 0)
+	}
+	if (object.errors.nr > 0 || object.warnings.nr > 0)
 		follow_put(follow, "denied endpoints", &object);
 	else
 		follow_remove(follow, "denied endpoints");

@@ -1,6 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the Kubernetes Services through which a pod could reach an endpoint that the operator's
- * policy denies to it. Its vport sees only the Service's address, so the follower closes them. */
+ * policy denies to it. Its vport sees only the Service's address, so the follower closes them.
+ *
+ * A call's source port and DSCP are not known here, nor the host names of an endpoint outside the
+ * cluster. A denial that tests these counts for all calls. */
 #include "common/base/addr.h"
 #include "loader/host/proposed_state.h"
 #include "loader/services/endpoint_denials.h"
@@ -9,6 +12,7 @@
 struct target {
 	struct peer peer;
 	uint16_t port;
+	bool is_outside;
 };
 
 struct target_list {
@@ -74,9 +78,10 @@ static bool is_late(const struct denial_search *search, const struct rule *rule)
 	return rule->tier->index > search->followed_index;
 }
 
-/* Returns the rule that decides a pod's connection, or NULL for a default. */
+/* Returns the rule that decides a pod's connection, or NULL for a default. See struct doubts for
+ * `from_rule`. */
 static const struct rule *deciding_rule(struct proposed_state *state, const struct vport_spec *pod,
-					const struct target *target)
+					const struct target *target, size_t from_rule)
 {
 	const struct policy_vport vport = vport_of_spec(pod);
 	struct peer client = {.local = pod};
@@ -85,22 +90,52 @@ static const struct rule *deciding_rule(struct proposed_state *state, const stru
 	for (size_t i = 0; i < vport.nr_addresses; i++)
 		if (addr_is_v4(&vport.addresses[i]) == addr_is_v4(&target->peer.address))
 			client.address = vport.addresses[i];
+	state->evaluator.doubts = (struct doubts){true, from_rule, .names = target->is_outside};
 	proposed_admits(state, DFW_OUT, &client, &target->peer, target->port, &rule);
+	return rule;
+}
+
+/* Whether the datapath applies this test of the header to the calls of the Service itself. */
+static bool tests_frontends(struct denial_search *search, const struct vport_spec *pod,
+			    const struct rule *denial, const struct target_list *frontends)
+{
+	if (!rule_tests_header(denial))
+		return false;
+	list_for_each (frontend, frontends)
+		if (deciding_rule(&search->own, pod, frontend, denial->order) != denial)
+			return false;
+	return true;
+}
+
+/* Returns the operator's rule that denies the endpoint, or NULL. */
+static const struct rule *denial_of_endpoint(struct denial_search *search,
+					     const struct vport_spec *pod,
+					     const struct target *endpoint,
+					     const struct target_list *frontends)
+{
+	const struct rule *rule = deciding_rule(&search->own, pod, endpoint, 0);
+
+	while (rule && rule_denies(rule) && tests_frontends(search, pod, rule, frontends))
+		rule = deciding_rule(&search->own, pod, endpoint, rule->order + 1);
+	if (!rule || !rule_denies(rule))
+		return NULL;
+	if (is_late(search, rule) &&
+	    deciding_rule(&search->whole, pod, endpoint, rule->order) != rule)
+		return NULL;
 	return rule;
 }
 
 /* Returns the first of the operator's rules that denies one of the endpoints, or NULL. */
 static const struct rule *first_denial(struct denial_search *search, const struct vport_spec *pod,
-				       const struct target_list *endpoints)
+				       const struct target_list *endpoints,
+				       const struct target_list *frontends)
 {
 	const struct rule *first = NULL;
 
 	list_for_each (endpoint, endpoints) {
-		const struct rule *rule = deciding_rule(&search->own, pod, endpoint);
+		const struct rule *rule = denial_of_endpoint(search, pod, endpoint, frontends);
 
-		if (!rule || !rule_denies(rule) || (first && first->order <= rule->order))
-			continue;
-		if (!is_late(search, rule) || deciding_rule(&search->whole, pod, endpoint) == rule)
+		if (rule && (!first || rule->order < first->order))
 			first = rule;
 	}
 	return first;
@@ -115,7 +150,7 @@ static void judge_pod(struct denial_search *search, struct arena *arena,
 	bool needs_rule = false;
 
 	list_for_each (frontend, frontends) {
-		const struct rule *rule = deciding_rule(&search->own, pod, frontend);
+		const struct rule *rule = deciding_rule(&search->own, pod, frontend, SIZE_MAX);
 
 		if (!rule || (is_late(search, rule) && !is_late(search, denial)))
 			needs_rule = true;
@@ -125,8 +160,11 @@ static void judge_pod(struct denial_search *search, struct arena *arena,
 				denial->tier->name, denial->name, pod->name, rule->tier->name,
 				rule->name);
 	}
-	if (needs_rule)
-		*list_push(arena, closed) = arena_strdup(arena, follower_id(pod));
+	if (!needs_rule)
+		return;
+	*list_push(arena, closed) = arena_strdup(arena, follower_id(pod));
+	if (!result->doubt && (denial->names || rule_tests_header(denial)))
+		result->doubt = arena_printf(arena, "%s/%s", denial->tier->name, denial->name);
 }
 
 static struct target_list find_targets(struct denial_search *search,
@@ -139,7 +177,7 @@ static struct target_list find_targets(struct denial_search *search,
 		if (addr_parse(one->address, &address) == 0)
 			*list_push(&search->scratch, &targets) = (struct target){
 				proposed_find_peer(&search->own, DFW_SPACE_DEFAULT, &address),
-				one->port};
+				one->port, one->is_outside};
 	return targets;
 }
 
@@ -148,6 +186,7 @@ static bool may_be_denied(struct denial_search *search, const struct target *end
 {
 	const struct peer any_pod = {};
 
+	search->own.evaluator.doubts.names = endpoint->is_outside;
 	list_for_each (rule, &search->rules)
 		if (proposed_denial_names(&search->own, *rule, &any_pod, &endpoint->peer))
 			return true;
@@ -168,7 +207,7 @@ static struct service_denial judge_service(struct denial_search *search, struct 
 		if (may_be_denied(search, endpoint))
 			*list_push(&search->scratch, &endpoints) = *endpoint;
 	list_for_each (pod, &search->pods) {
-		const struct rule *denial = first_denial(search, *pod, &endpoints);
+		const struct rule *denial = first_denial(search, *pod, &endpoints, &frontends);
 
 		if (denial)
 			judge_pod(search, arena, *pod, denial, &frontends, &result);

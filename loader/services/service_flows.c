@@ -31,20 +31,28 @@ struct vport_scan {
 	const struct vport *vport;
 	struct proposed_state state;
 	struct arena arena;
-	struct hash_table verdicts; /* by the flow's key */
+	struct hash_table verdicts; /* by struct flow_question */
 	bool tests_source_ports;    /* otherwise these keys omit the source port */
 	size_t nr_stopped;
 };
 
-struct remote_verdict {
+struct flow_question {
 	struct dfw_flow_key key;
+	uint16_t fields;
+	uint16_t doubts_names; /* an address without a vport may have any host name */
+};
+
+struct remote_verdict {
+	struct flow_question question;
 	bool allowed;
 	bool by_follower;
 	bool has_vport;
 };
 
-static const struct remote_verdict *judge_remote(struct vport_scan *at, struct dfw_flow_key key)
+static const struct remote_verdict *judge_remote(struct vport_scan *at,
+						 struct flow_question question)
 {
+	const struct dfw_flow_key key = question.key;
 	const struct peer client = {
 		.address = key.local, .local = at->vport->spec, .port = key.local_port};
 	struct remote_verdict *verdict;
@@ -52,8 +60,8 @@ static const struct remote_verdict *judge_remote(struct vport_scan *at, struct d
 	struct peer server;
 
 	if (!at->tests_source_ports)
-		key.local_port = 0;
-	verdict = hash_table_find(&at->verdicts, &key, sizeof(key));
+		question.key.local_port = 0;
+	verdict = hash_table_find(&at->verdicts, &question, sizeof(question));
 	if (verdict)
 		return verdict;
 	verdict = arena_new(&at->arena, struct remote_verdict, 1);
@@ -61,19 +69,23 @@ static const struct remote_verdict *judge_remote(struct vport_scan *at, struct d
 		return verdict;
 	server = proposed_find_peer(&at->state, proposed_peer_space(&client), &key.remote);
 	at->state.evaluator.protocol = key.protocol;
-	verdict->key = key;
+	at->state.evaluator.fields = question.fields;
+	verdict->question = question;
+	verdict->has_vport = server.local || server.remote;
+	at->state.evaluator.doubts.names = question.doubts_names && !verdict->has_vport;
 	verdict->allowed =
 		proposed_admits(&at->state, DFW_OUT, &client, &server, key.remote_port, &rule);
 	verdict->by_follower = rule && file_is_followed(rule->tier->place.file);
-	verdict->has_vport = server.local || server.remote;
-	return hash_table_add(&at->arena, &at->verdicts, &verdict->key, sizeof(key), verdict);
+	return hash_table_add(&at->arena, &at->verdicts, &verdict->question, sizeof(question),
+			      verdict);
 }
 
 /* Returns the verdict that counts for the flow: its Service's, or its endpoint's. */
 static const struct remote_verdict *judge_service_flow(struct vport_scan *at,
 						       const struct view_flow *flow, bool is_due)
 {
-	const struct remote_verdict *service = judge_remote(at, flow->key), *endpoint;
+	struct flow_question question = {flow->key, .fields = dfw_flow_fields(&flow->flow)};
+	const struct remote_verdict *service = judge_remote(at, question), *endpoint;
 	const bool is_trusted = service->allowed && !dfw_flow_is_suspended(&flow->flow);
 	const struct dfw_flow_key *key;
 
@@ -83,7 +95,9 @@ static const struct remote_verdict *judge_service_flow(struct vport_scan *at,
 	/* Only the Service's verdict covers the ingress rules for a pod's call to itself. */
 	if (!key || spec_covers(at->vport->spec, &key->remote))
 		return service;
-	endpoint = judge_remote(at, *key);
+	question.key = *key;
+	question.doubts_names = !service->allowed;
+	endpoint = judge_remote(at, question);
 	/* An address without a vport may be a new pod's, of which kube-proxy has heard first. */
 	if (is_trusted && endpoint->by_follower && !endpoint->has_vport)
 		return service;

@@ -6,9 +6,11 @@
 
 #include "ops/rpc/operation.h"
 
-#define SERVICE_ADDRESS_FIELDS(F)                   \
-	F(string, address, VIEWER, "an IP address") \
-	F(u16, port, VIEWER, "its port")
+#define SERVICE_ADDRESS_FIELDS(F)                                                               \
+	F(string, address, VIEWER, "an IP address")                                             \
+	F(u16, port, VIEWER, "its port")                                                        \
+	F(boolean, is_outside, VIEWER, "it is outside the cluster, and may have any host name", \
+	  .omit_empty = true)
 RECORD_DECLARE(service_address, SERVICE_ADDRESS_FIELDS);
 
 #define SERVICE_PORT_FIELDS(F)                                            \
@@ -28,7 +30,8 @@ RECORD_DECLARE(block_query, BLOCK_QUERY_FIELDS);
 	F(string, key, VIEWER, "that of the port")                                            \
 	F(string_list, early, VIEWER, "ids of the vports denied before the follower's tiers") \
 	F(string_list, late, VIEWER, "ids of those denied after them")                        \
-	F(optional_string, conflict, VIEWER, "names a denial and the rule that bypasses it")
+	F(optional_string, conflict, VIEWER, "names a denial and the rule that bypasses it")  \
+	F(optional_string, doubt, VIEWER, "names a denial that may not mean all of these calls")
 RECORD_DECLARE(service_denial, SERVICE_DENIAL_FIELDS);
 
 #define BLOCK_ANSWER_FIELDS(F)                                                               \

@@ -4,7 +4,7 @@
  * its host. */
 #include <fnmatch.h>
 
-#include "common/base/addr.h"
+#include "policy/compile/evaluate.h"
 #include "policy/followed.h"
 #include "policy/analyse/tenant_values.h"
 #include "common/base/util.h"
@@ -225,25 +225,11 @@ const char *tenant_value_in(struct tenant_values *values, const struct operand_l
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
-/* Whether the operands tell some addresses of a family from others. */
-static bool selects_addresses(const struct operand_list *operands)
-{
-	list_for_each (operand, operands) {
-		if (operand->kind == OPERAND_ANY || operand->fqdn)
-			continue;
-		if (operand->kind != OPERAND_PREFIX || operand->range)
-			return true;
-		if (operand->prefix_bits > (addr_is_v4(&operand->address) ? DFW_V4_PREFIX_BITS : 0))
-			return true;
-	}
-	return false;
-}
-
 bool tenant_can_forge_peer(const struct tenant_values *values, const struct rule *rule)
 {
 	if (!values->owners_choose_addresses || rule->disabled)
 		return false;
-	if (rule->direction != RULE_OUT && selects_addresses(&rule->from))
+	if (rule->direction != RULE_OUT && evaluate_selects_addresses(&rule->from))
 		return true;
-	return rule->direction != RULE_IN && selects_addresses(&rule->to);
+	return rule->direction != RULE_IN && evaluate_selects_addresses(&rule->to);
 }

@@ -10,6 +10,7 @@
 #include "policy/compile/evaluate.h"
 #include "common/base/util.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/language/words.h"
 
 struct cached_group {
 	/* whether `matches` is valid; both are indexed by `in_denial`, see operand_matches() */
@@ -96,6 +97,8 @@ static bool operand_matches(const struct subject *subject, const struct operand 
 	case OPERAND_GROUP:
 		return group_matches(subject, operand->group, in_denial);
 	case OPERAND_PREFIX:
+		if (operand->fqdn && subject->address && subject->evaluator->doubts.names)
+			return in_denial;
 		for (size_t n = 0; subject->address && operand_prefix(operand, n, &prefix); n++)
 			if (prefix_has(&prefix.address, prefix.bits, subject->address))
 				return true;
@@ -176,21 +179,45 @@ static uint32_t l4_value(const struct evaluator *evaluator, uint16_t port)
 	return (evaluator->protocol == IPPROTO_SCTP ? DFW_L4_SCTP : DFW_L4_TCP) + port;
 }
 
-static bool rule_covers_port(const struct rule *rule, enum dfw_direction direction, uint32_t value)
+/* Leaves the fields of the IP header aside. */
+static bool rule_covers_service(const struct rule *rule, enum dfw_direction direction,
+				uint32_t value)
 {
+	const struct range_list *vlans = &rule->fields[DFW_FIELD_VLAN];
 	const enum rule_direction opposite = direction == DFW_IN ? RULE_OUT : RULE_IN;
 
 	if (rule->direction == opposite || rule->server_name)
 		return false;
-	for (int i = 0; i < DFW_FIELDS; i++)
-		if (rule->fields[i].nr && !range_list_has(&rule->fields[i], 0))
-			return false;
+	if (vlans->nr && !range_list_has(vlans, 0))
+		return false;
 	return rule->traffic->any || range_list_has(&rule->traffic->values, value);
+}
+
+static bool rule_covers_fields(const struct rule *rule, uint16_t fields)
+{
+	for (int i = 0; i < DFW_FIELD_VLAN; i++) {
+		uint32_t value = 0;
+
+		if (dfw_fields_known(fields))
+			value = match_field_value(&match_fields[i], fields);
+		if (rule->fields[i].nr && !range_list_has(&rule->fields[i], value))
+			return false;
+	}
+	return true;
+}
+
+bool rule_tests_header(const struct rule *rule)
+{
+	for (int i = 0; i < DFW_FIELD_VLAN; i++)
+		if (rule->fields[i].nr)
+			return true;
+	return !rule->traffic->any_source;
 }
 
 bool rule_covers_incoming_port(const struct rule *rule, uint16_t port)
 {
-	return rule_covers_port(rule, DFW_IN, DFW_L4_TCP + port);
+	return rule_covers_service(rule, DFW_IN, DFW_L4_TCP + port) &&
+	       rule_covers_fields(rule, DFW_FIELDS_UNKNOWN);
 }
 
 static bool rule_covers_source_port(const struct rule *rule, uint32_t value)
@@ -251,12 +278,31 @@ static bool remote_end_matches(const struct subjects *subjects, const struct rul
 	       comparison_matches(rule, subjects->vport.vport, remote->vport);
 }
 
+static bool is_in_doubt(const struct evaluator *evaluator, const struct rule *rule)
+{
+	return evaluator->doubts.header && rule_tests_header(rule);
+}
+
+static bool rule_covers_ports(const struct evaluator *evaluator, const struct rule *rule,
+			      enum dfw_direction direction, uint16_t source, uint16_t destination)
+{
+	if (!rule_covers_service(rule, direction, l4_value(evaluator, destination)))
+		return false;
+	if (!is_in_doubt(evaluator, rule))
+		return rule_covers_fields(rule, evaluator->fields) &&
+		       rule_covers_source_port(rule, l4_value(evaluator, source));
+	if (rule_denies(rule))
+		return rule->order >= evaluator->doubts.from_rule;
+	return rule->action == DFW_ACTION_PASS;
+}
+
 /* Returns the rule of the tier that decides, or NULL if the packet goes on to the next tier. */
 static const struct rule *match_tier(const struct subjects *subjects, const struct tier *tier,
 				     enum dfw_direction direction, uint16_t source_port,
 				     uint16_t destination_port)
 {
 	struct evaluator *evaluator = subjects->vport.evaluator;
+	bool may_have_passed = false;
 
 	for (size_t i = 0; i < tier->rules.nr; i++) {
 		const struct rule *rule = tier->rules.items[i];
@@ -264,15 +310,17 @@ static const struct rule *match_tier(const struct subjects *subjects, const stru
 
 		evaluator->steps++;
 		if (!rule_is_active(evaluator, rule) ||
-		    !rule_covers_port(rule, direction, l4_value(evaluator, destination_port)) ||
-		    !rule_covers_source_port(rule, l4_value(evaluator, source_port)))
+		    !rule_covers_ports(evaluator, rule, direction, source_port, destination_port))
 			continue;
-		if (local_end_matches(subjects, rule, direction) &&
-		    remote_end_matches(subjects, rule, remote)) {
-			if (rule->action == DFW_ACTION_PASS)
-				return NULL;
+		if (!local_end_matches(subjects, rule, direction) ||
+		    !remote_end_matches(subjects, rule, remote))
+			continue;
+		if (rule_denies(rule) || (rule->action == DFW_ACTION_ALLOW && !may_have_passed))
 			return rule;
-		}
+		if (!is_in_doubt(evaluator, rule))
+			return NULL;
+		/* A denial counts in the rest of this tier, and in the later ones. */
+		may_have_passed = true;
 	}
 	return NULL;
 }
@@ -329,6 +377,19 @@ int evaluate_incoming_rules(struct evaluator *evaluator, const struct policy_vpo
 			rules[nr++] = rule;
 	}
 	return nr;
+}
+
+bool evaluate_selects_addresses(const struct operand_list *operands)
+{
+	list_for_each (operand, operands) {
+		if (operand->kind == OPERAND_ANY || operand->fqdn)
+			continue;
+		if (operand->kind != OPERAND_PREFIX || operand->range)
+			return true;
+		if (operand->prefix_bits > (addr_is_v4(&operand->address) ? DFW_V4_PREFIX_BITS : 0))
+			return true;
+	}
+	return false;
 }
 
 /* Whether one end of a rule may be stricter with an address if a vport has it. A `pass` may lead to

@@ -5,7 +5,7 @@
 /*
  * Decides a connection by reading the rules in order. It needs no compiled tables, so it also
  * works for a policy that does not compile, and for a state that does not exist yet. The packet has
- * no VLAN, its other match fields are 0, and its addresses have no host names.
+ * no VLAN. Its addresses have no host names, unless the evaluator doubts that.
  */
 
 #include "policy/policy.h"
@@ -19,6 +19,13 @@ struct connection_end {
 	uint16_t port;			  /* host byte order */
 };
 
+/* What is not known of a connection. A denial that tests it matches, and an allowance does not. */
+struct doubts {
+	bool header;	  /* its source port and match fields, see rule_tests_header() */
+	size_t from_rule; /* but a denial that tests these does not match before this rule.order */
+	bool names;	  /* the host names of its remote address */
+};
+
 struct evaluator {
 	const struct policy *policy;
 	/* Whether the address was added to the group at run time, alone or within a prefix. */
@@ -27,7 +34,9 @@ struct evaluator {
 	const void *data;
 	/* Assume that each timed rule is active if it denies, and inactive if it allows. */
 	bool worst_time;
+	struct doubts doubts;
 	uint8_t protocol; /* UDP or SCTP; any other value means TCP */
+	uint16_t fields;  /* as packed by <dfw/fields.h>; if they are unknown, all are 0 */
 	size_t steps;	  /* counts the rules and operands that were read */
 };
 
@@ -72,9 +81,15 @@ bool evaluate_operands(const struct subject *subject, const struct operand_list 
 bool evaluate_is_member(struct evaluator *evaluator, const struct dfw_addr *address,
 			const struct operand_list *list);
 
+/* Whether the operands tell some addresses of a family from others. */
+bool evaluate_selects_addresses(const struct operand_list *operands);
+
 /* Whether a rule other than a built-in one may hold a peer back only because of its vport: a denial
  * that selects vports, or an allowance that excludes some. */
 bool evaluate_may_restrict(const struct policy *policy);
+
+/* Whether the rule tests the source port, or a match field of the IP header such as the DSCP. */
+bool rule_tests_header(const struct rule *rule);
 
 /* Whether the rule matches incoming packets for this TCP port at some vport. */
 bool rule_covers_incoming_port(const struct rule *rule, uint16_t port);

@@ -738,6 +738,21 @@ static bool calls_service(int client)
 	       dials(other, client, 98);
 }
 
+static bool dials_with_dscp(struct conversation *c, int client, int endpoint, uint8_t dscp)
+{
+	struct frame syn;
+
+	*c = (struct conversation){.vm = client, .peer = SERVICE, .peer_port = PORT, .sent = {1}};
+	syn = conversation_frame(c, false, IPPROTO_TCP);
+	syn.bytes[syn.l3 + 1] = (uint8_t)(dscp << 2);
+	frame_tcp(&syn, &(struct tcp_fields){.source = c->vm_port,
+					     .destination = PORT,
+					     .flags = TH_SYN,
+					     .window = 1000});
+	return frame_passes(client, false, &syn) && segment(c, true, TH_SYN | TH_ACK, 0) &&
+	       segment(c, false, TH_ACK, 0) && translates(c, IPPROTO_TCP, endpoint);
+}
+
 #define JAIL(rest) "r: drop out to 10.77.0.34 " rest " applied-to tag \"pod:jail\"\n"
 #define FOLLOWED   "include \"/dfw-follow/kubernetes\"\n"
 
@@ -772,7 +787,58 @@ static void test_denied_endpoints(void)
 		CHECK(is_followed_with("tier t { " JAIL("") "a: allow out to 10.77.0.96 }\n"));
 		CHECK(strstr(all_warnings(), "t/r denies an endpoint to vport x:p3, but t/a"));
 	}
+	TEST("a denial of an endpoint by DSCP, source port or host name closes it, with a warning")
+	{
+		static const char *const policies[] = {
+			"tier t { " JAIL("dscp 46") "}\n",
+			"tier t { " JAIL("service tcp 8000 from-port 20") "}\n",
+			FOLLOWED "tier t { " JAIL("dscp 46") "}\n",
+			"tier t { dns: allow out to 10.77.0.53 service dns\n"
+			"r: drop out to fqdn \"db.example.com\" applied-to tag \"pod:jail\" }\n",
+		};
+
+		for (size_t i = 0; i < ARRAY_SIZE(policies); i++) {
+			CHECK(is_followed_with(policies[i]));
+			CHECK(!calls_service(3) && calls_service(2));
+			CHECK(strstr(all_warnings(), "is closed, since the rule t/r may deny"));
+		}
+	}
+	TEST("an open connection to a Service is judged by its own DSCP, and by any host name")
+	{
+		is_monitoring = false;
+		CHECK(is_followed_with("tier t { }\n"));
+		CHECK(dials_service(&other[0], 2, 34) && dials_with_dscp(&other[1], 2, 34, 46));
+		CHECK(is_followed_with("tier t { r: drop out to 10.77.0.34 dscp 46 }\n"));
+		let_pass(61000);
+		CHECK(goes_on(&other[0]) && !goes_on(&other[1]));
+		CHECK(is_followed_with("tier t { dns: allow out to 10.77.0.53 service dns\n"
+				       "r: drop out to fqdn \"db.example.com\" }\n"));
+		let_pass(1000);
+		CHECK(!goes_on(&other[0]));
+	}
+	TEST("an earlier rule lifts such a denial only if it matches every call")
+	{
+		CHECK(is_followed_with("tier t { allow out to 10.77.0.34 dscp 0\n" JAIL("") "}\n"));
+		CHECK(!calls_service(3));
+		CHECK(is_followed_with("tier s { pass out dscp 46\nallow out to 10.77.0.34 }\n"
+				       "tier t { " JAIL("") "}\n"));
+		CHECK(!calls_service(3));
+		CHECK(is_followed_with("tier t { allow out to 10.77.0.34\n" JAIL("dscp 46") "}\n"));
+		CHECK(calls_service(3) && !strstr(all_warnings(), "t/r"));
+	}
+	TEST("a denial of a DSCP to all addresses closes no Service, and hides no later denial")
+	{
+		CHECK(is_followed_with("tier t { drop out dscp 46 }\n") && calls_service(3));
+		CHECK(is_followed_with("tier t { drop out dscp 46\n" JAIL("") "}\n"));
+		CHECK(!calls_service(3) && calls_service(2));
+	}
 	put(SLICES, "db-2", "", NULL);
+	TEST("a denial of a host name closes no Service that has only pods")
+	{
+		CHECK(is_followed_with("tier t { dns: allow out to 10.77.0.53 service dns\n"
+				       "r: drop out to fqdn \"db.example.com\" }\n"));
+		CHECK(calls_service(3));
+	}
 	CHECK(is_followed_with("tier t { }\n"));
 }
 
