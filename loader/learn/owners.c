@@ -134,7 +134,8 @@ bool owners_find_given(const struct learn *learn, const struct claim *claim,
 	else if (remote)
 		name_remote_owner(remote, claim, decision);
 	else if (!vouchers_cover(learn, claim))
-		decision->privilege = privileges_find(learn->privileges, vport, &claim->address);
+		decision->privilege =
+			privileges_of_claim(learn->privileges, vport, claim->vlan, &claim->address);
 	return decision->is_reserved || decision->privilege || local || remote;
 }
 

@@ -4,10 +4,16 @@
 #include "common/base/sorted.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "loader/learn/privileges.h"
+#include "loader/realise/owned_guests.h"
+#include "policy/address_list.h"
 #include "policy/compile/evaluate.h"
 #include "policy/language/model.h"
 
 #define LISTED_BITS 120 /* the widest management prefix whose addresses are listed */
+
+/* A link may have several subnets within a prefix of this length. */
+#define SITE_BITS4 (DFW_V4_PREFIX_BITS + 16)
+#define SITE_BITS6 48
 
 /* Indices into policy.rules. Consecutive rules that apply to the same vports appear only once. */
 struct rule_indices {
@@ -24,8 +30,17 @@ struct named_address {
 	const struct rule_indices *rules;
 };
 
+struct named_prefix {
+	struct model_prefix prefix;
+	const struct rule_indices *rules;
+	const struct operand_list *operands; /* those among which it stands */
+};
+
 struct privileges {
 	const struct realised *realised;
+	/* The index of the operator's rules alone. NULL: this is that index. */
+	struct privileges *of_operator;
+	struct bridge_table bridges;
 	/* These identify the policy that is indexed. */
 	const struct policy *policy;
 	uint64_t generation;
@@ -34,6 +49,7 @@ struct privileges {
 	struct arena arena;
 	struct group_use *groups;	     /* by group->index */
 	LIST_OF(struct named_address) named; /* sorted */
+	LIST_OF(struct named_prefix) prefixes;
 };
 
 /* ---- The index ------------------------------------------------------------------------------- */
@@ -50,25 +66,23 @@ static bool has_scope_of(const struct rule *earlier, const struct rule *rule)
 	       (earlier->tier == rule->tier && !earlier->applied_to.nr);
 }
 
-static bool get_single_address(const struct operand *operand, struct dfw_addr *address)
+/* Indexes the addresses and prefixes that one of the operands names itself. */
+static void index_operand(struct privileges *privileges, const struct operand_list *operands,
+			  const struct operand *operand, const struct rule_indices *rules)
 {
 	struct model_prefix prefix;
 
-	if (operand->fqdn || operand_prefix(operand, 1, &prefix) ||
-	    !operand_prefix(operand, 0, &prefix))
-		return false;
-	*address = prefix.address;
-	return prefix.bits == DFW_ADDR_BITS;
-}
+	for (size_t n = 0; !operand->fqdn && operand_prefix(operand, n, &prefix); n++) {
+		const bool is_whole =
+			n == 0 && !operand_prefix(operand, 1, &(struct model_prefix){});
 
-static void index_singles(struct privileges *privileges, const struct operand_list *operands,
-			  const struct rule_indices *rules)
-{
-	struct named_address named = {.rules = rules};
-
-	list_for_each (operand, operands)
-		if (get_single_address(operand, &named.address))
-			*list_push(&privileges->arena, &privileges->named) = named;
+		if (is_whole && prefix.bits == DFW_ADDR_BITS)
+			*list_push(&privileges->arena, &privileges->named) =
+				(struct named_address){prefix.address, rules};
+		else if (!privileges->of_operator)
+			*list_push(&privileges->arena, &privileges->prefixes) =
+				(struct named_prefix){prefix, rules, operands};
+	}
 }
 
 /* Notes that the rule favours the group's members, or with `negated` its exceptions. */
@@ -77,13 +91,15 @@ static void index_group(struct privileges *privileges, const struct group *group
 {
 	struct rule *const *all = privileges->policy->rules;
 	struct rule_indices *rules = &privileges->groups[group->index].rules[negated];
+	const struct operand_list *favoured = negated ? &group->exceptions : &group->members;
 	const bool has_groups = group->nesting > 1;
 
 	if (rules->nr && (rules->items[rules->nr - 1] == rule ||
 			  has_scope_of(all[rules->items[rules->nr - 1]], all[rule])))
 		return;
 	if (!rules->nr)
-		index_singles(privileges, negated ? &group->exceptions : &group->members, rules);
+		list_for_each (operand, favoured)
+			index_operand(privileges, favoured, operand, rules);
 	*list_push(&privileges->arena, rules) = rule;
 	for (size_t i = 0; has_groups && i < group_size(group); i++) {
 		const struct operand *operand = group_operand(group, i);
@@ -99,21 +115,20 @@ static void index_end(struct privileges *privileges, const struct operand_list *
 {
 	struct arena *arena = &privileges->arena;
 	struct rule_indices *alone = NULL;
-	struct dfw_addr address;
 
 	list_for_each (operand, operands) {
 		const bool negated = denies != operand->negated;
 
 		if (operand->kind == OPERAND_GROUP)
 			index_group(privileges, operand->group, negated, rule);
-		if (negated || !get_single_address(operand, &address))
+		if (negated || operand->kind != OPERAND_PREFIX)
 			continue;
 		if (!alone) {
 			alone = arena_new(arena, struct rule_indices, 1);
 			alone->items = arena_copy(arena, &rule, sizeof(rule));
 			alone->nr = 1;
 		}
-		*list_push(arena, &privileges->named) = (struct named_address){address, alone};
+		index_operand(privileges, operands, operand, alone);
 	}
 }
 
@@ -142,13 +157,17 @@ static void index_policy(struct privileges *privileges)
 	    privileges->followed_changes == realised->followed_changes)
 		return;
 	arena_free(&privileges->arena);
-	*privileges = (struct privileges){realised, policy, realised->revision.generation,
+	*privileges = (struct privileges){.realised = realised,
+					  .of_operator = privileges->of_operator,
+					  .bridges = privileges->bridges,
+					  .policy = policy,
+					  .generation = realised->revision.generation,
 					  .followed_changes = realised->followed_changes};
 	privileges->groups = arena_new(&privileges->arena, struct group_use, policy->groups.nr);
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		const struct rule *rule = policy->rules[i];
 
-		if (rule->disabled)
+		if (rule->disabled || (!privileges->of_operator && !owned_guests_must_obey(rule)))
 			continue;
 		/* `pass` skips the rest of its tier, which may allow or deny. */
 		if (!rule_denies(rule))
@@ -159,18 +178,27 @@ static void index_policy(struct privileges *privileges)
 	list_sort(&privileges->named, by_named_address);
 }
 
-struct privileges *privileges_new(const struct realised *realised)
+static struct privileges *new_index(const struct realised *realised, struct privileges *of_operator)
 {
 	struct privileges *privileges = must_have(calloc(1, sizeof(*privileges)));
 
 	privileges->realised = realised;
+	privileges->of_operator = of_operator;
 	return privileges;
+}
+
+struct privileges *privileges_new(const struct realised *realised)
+{
+	return new_index(realised, new_index(realised, NULL));
 }
 
 void privileges_free(struct privileges *privileges)
 {
-	if (privileges)
-		arena_free(&privileges->arena);
+	if (!privileges)
+		return;
+	privileges_free(privileges->of_operator);
+	arena_free(&privileges->bridges.arena);
+	arena_free(&privileges->arena);
 	free(privileges);
 }
 
@@ -255,46 +283,77 @@ static struct prefix_list list_management(const struct privileges *privileges,
 	return list;
 }
 
-static bool is_management(const struct privileges *privileges, const struct policy_vport *own,
-			  const struct dfw_addr *address)
+static bool has_management(const struct privileges *privileges, const struct policy_vport *own,
+			   const struct group_prefix *wanted)
 {
 	_cleanup_prefixes_ struct prefix_list management = list_management(privileges, own);
 
 	list_for_each (prefix, &management)
-		if (addr_is_v4(&prefix->address) == addr_is_v4(address) &&
-		    prefix_has(&prefix->address, prefix->bits, address))
+		if (addr_is_v4(&prefix->address) == addr_is_v4(&wanted->address) &&
+		    (prefix_has(&prefix->address, prefix->bits, &wanted->address) ||
+		     prefix_has(&wanted->address, wanted->bits, &prefix->address)))
 			return true;
 	return false;
 }
 
-static bool is_named_in_policy(const struct privileges *privileges, const struct policy_vport *own,
-			       const struct dfw_addr *address)
+static bool has_single_of_policy(const struct privileges *privileges,
+				 const struct policy_vport *own, const struct group_prefix *wanted)
 {
 	const struct named_address *named = privileges->named.items;
 	const size_t nr = privileges->named.nr;
 
-	for (size_t at = LOWER_BOUND(i, 0, nr, by_named_address(&named[i], address) < 0);
-	     at < nr && by_named_address(&named[at], address) == 0; at++)
+	for (size_t at = LOWER_BOUND(i, 0, nr, by_named_address(&named[i], &wanted->address) < 0);
+	     at < nr && prefix_has(&wanted->address, wanted->bits, &named[at].address); at++)
 		if (rules_concern(privileges, named[at].rules, own))
 			return true;
 	return false;
 }
 
-static bool is_named_in_list(const struct privileges *privileges, const struct policy_vport *own,
-			     const struct dfw_addr *address)
+/* Returns the run-time members that overlap the prefix, and that a rule favours at the vport. */
+static struct prefix_list list_favoured(const struct privileges *privileges,
+					const struct policy_vport *own, struct group_prefix wanted)
 {
 	const struct group_members *members = &privileges->realised->members;
-	const struct group_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
+	struct prefix_list favoured = {};
 
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		const struct group *group = group_of_list(privileges, &members->groups[i], own);
-		struct packed_cursor cursor = {.list = &members->groups[i].list};
+		_cleanup_prefixes_ struct prefix_list found = {};
 
-		if (group && packed_find(&cursor, &single) &&
+		if (!group || !privileges->groups[group->index].rules[false].nr)
+			continue;
+		found = members_overlapping(&members->groups[i].list,
+					    &(struct prefix_list){.items = &wanted, .nr = 1});
+		if (found.nr &&
 		    rules_concern(privileges, &privileges->groups[group->index].rules[false], own))
-			return true;
+			list_for_each (member, &found)
+				*list_push(NULL, &favoured) = *member;
 	}
+	return favoured;
+}
+
+static bool has_single_of_list(const struct privileges *privileges, const struct policy_vport *own,
+			       const struct group_prefix *wanted)
+{
+	_cleanup_prefixes_ struct prefix_list favoured = list_favoured(privileges, own, *wanted);
+
+	list_for_each (member, &favoured)
+		if (member->bits == DFW_ADDR_BITS)
+			return true;
 	return false;
+}
+
+/* Returns the greatest privilege of an address in the prefix, apart from PRIVILEGE_OF_PREFIX. */
+static enum privilege find_within(struct privileges *privileges, const struct policy_vport *own,
+				  const struct group_prefix *wanted)
+{
+	index_policy(privileges);
+	if (has_management(privileges, own, wanted))
+		return PRIVILEGE_OF_MANAGEMENT;
+	if (has_single_of_policy(privileges, own, wanted) ||
+	    has_single_of_list(privileges, own, wanted))
+		return PRIVILEGE_OF_RULE;
+	return PRIVILEGE_NONE;
 }
 
 static bool can_gain(const struct privileges *privileges, const struct vport *vport)
@@ -310,20 +369,108 @@ enum privilege privileges_find(struct privileges *privileges, const struct vport
 
 	if (!can_gain(privileges, vport) || spec_has_within(vport->spec, address))
 		return PRIVILEGE_NONE;
-	index_policy(privileges);
-	if (is_management(privileges, &own, address))
-		return PRIVILEGE_OF_MANAGEMENT;
-	if (is_named_in_policy(privileges, &own, address) ||
-	    is_named_in_list(privileges, &own, address))
-		return PRIVILEGE_OF_RULE;
-	return PRIVILEGE_NONE;
+	return find_within(privileges, &own,
+			   &(struct group_prefix){.address = *address, .bits = DFW_ADDR_BITS});
+}
+
+enum privilege privileges_of_declared(struct privileges *privileges, const struct policy_vport *own,
+				      const struct group_prefix *declared)
+{
+	if (!privileges->realised->policy)
+		return PRIVILEGE_NONE;
+	return find_within(privileges->of_operator, own, declared);
 }
 
 const char *privilege_text(enum privilege privilege)
 {
 	if (privilege == PRIVILEGE_OF_MANAGEMENT)
 		return "a management address";
+	if (privilege == PRIVILEGE_OF_PREFIX)
+		return "an address to which a rule gives more than to the others of its link";
 	return "an address that a rule names";
+}
+
+/* ---- Prefixes -------------------------------------------------------------------------------- */
+
+static bool operands_name(const struct operand_list *operands, const struct dfw_addr *address)
+{
+	struct model_prefix prefix;
+
+	list_for_each (operand, operands)
+		for (size_t n = 0; operand_prefix(operand, n, &prefix); n++)
+			if (prefix_has(&prefix.address, prefix.bits, address))
+				return true;
+	return false;
+}
+
+static bool has_same_prefix(const struct dfw_addr *a, const struct dfw_addr *b, uint32_t bits)
+{
+	struct dfw_addr prefix = *a;
+
+	addr_mask(&prefix, bits);
+	return prefix_has(&prefix, bits, b);
+}
+
+/* Whether the prefix, with the operands beside it, sets the address apart from its link. */
+static bool sets_apart(const struct named_prefix *named, const struct dfw_addr *address,
+		       const struct link_peers *peers)
+{
+	const uint32_t site_bits = addr_is_v4(address) ? SITE_BITS4 : SITE_BITS6;
+	bool is_foreign = !peers->has_host && peers->addresses.nr > 0;
+
+	list_for_each (peer, &peers->addresses) {
+		if (prefix_has(&named->prefix.address, named->prefix.bits, peer) ||
+		    operands_name(named->operands, peer))
+			is_foreign = false;
+		else if (has_same_prefix(address, peer, peers->subnet_bits))
+			return true;
+		else if (!peers->has_claimant && has_same_prefix(address, peer, site_bits))
+			is_foreign = false;
+		if (!is_foreign && named->prefix.bits <= peers->subnet_bits)
+			return false;
+	}
+	return is_foreign;
+}
+
+static bool is_in_privileged_prefix(struct privileges *privileges, const struct vport *vport,
+				    uint16_t vlan, const struct dfw_addr *address)
+{
+	const struct policy_vport own = vport_of_spec(vport->spec);
+	const struct group_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
+	_cleanup_prefixes_ struct prefix_list members = list_favoured(privileges, &own, single);
+	_cleanup_arena_ struct arena arena = {};
+	const struct operand_list none = {};
+	LIST_OF(struct named_prefix) covers = {};
+	struct link_peers peers;
+
+	list_for_each (member, &members)
+		*list_push(&arena, &covers) =
+			(struct named_prefix){{member->address, member->bits}, .operands = &none};
+	list_for_each (named, &privileges->prefixes)
+		if (prefix_has(&named->prefix.address, named->prefix.bits, address))
+			*list_push(&arena, &covers) = *named;
+	if (!covers.nr)
+		return false;
+	peers = link_peers_find(&privileges->bridges, &arena, privileges->realised->vports, vport,
+				vlan, address);
+	list_for_each (named, &covers)
+		if (sets_apart(named, address, &peers) &&
+		    (!named->rules || rules_concern(privileges, named->rules, &own)))
+			return true;
+	return false;
+}
+
+enum privilege privileges_of_claim(struct privileges *privileges, const struct vport *vport,
+				   uint16_t vlan, const struct dfw_addr *address)
+{
+	const enum privilege privilege = privileges_find(privileges, vport, address);
+
+	if (privilege || !can_gain(privileges, vport) || spec_has_within(vport->spec, address))
+		return privilege;
+	index_policy(privileges->of_operator);
+	if (is_in_privileged_prefix(privileges->of_operator, vport, vlan, address))
+		return PRIVILEGE_OF_PREFIX;
+	return PRIVILEGE_NONE;
 }
 
 /* ---- All addresses --------------------------------------------------------------------------- */

@@ -108,9 +108,23 @@ static void test_refusals(void)
 			if (!CHECK(!takes_briefly(cyd, named[i])))
 				printf("# it has got %s\n", text_of(named[i]));
 	}
-	TEST("...but one in a prefix, in an exception, in an unused group or in a denial")
+	TEST("nor one in a prefix that leaves out other addresses of its subnet")
 	{
-		static const int others[] = {34, 49, 33, 24, 27};
+		CHECK(!takes_briefly(cyd, 49) && !takes(cyd, 34));
+		live(CONFLICT_MS);
+		CHECK(status_says(true, "VM cyd is refused 10.77.0.34*more than to the others*"
+					"dfwctl vport set nic4 --ip +10.77.0.34"));
+		firsts[34] = NULL;
+	}
+	TEST("...but one in its whole subnet, also if that is named in parts")
+	{
+		CHECK(applies_rules(RULES "allow from 10.77.0.0/24, fd77::/64 service tcp 5\n"
+					  "allow from 10.77.0.1-10.77.0.110 service tcp 6\n"));
+		CHECK(takes_briefly(cyd, 110) && takes_briefly(cyd, 170) && applies_rules(RULES));
+	}
+	TEST("...and one in an unused group or in a denial")
+	{
+		static const int others[] = {24, 27};
 
 		for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 			if (!CHECK(takes_briefly(cyd, others[i])))
