@@ -104,6 +104,11 @@ static bool includes_tags(const struct string_map *all, const struct string_map 
 	return true;
 }
 
+bool tags_are_equal(const struct string_map *a, const struct string_map *b)
+{
+	return includes_tags(a, b) && includes_tags(b, a);
+}
+
 /* Whether a vport that holds the address stands in the way of the claim. */
 static bool opposes_claim(const struct vport_info *holder, const struct address_claim *claim)
 {
@@ -124,8 +129,7 @@ static bool opposes_claim(const struct vport_info *holder, const struct address_
 		return true;
 	if (!streq(string_or(holders_owners, ""), string_or(claim->task->nic->wanted.owners, "")))
 		return true;
-	return !includes_tags(&held.tags, claim->settings->tags) ||
-	       !includes_tags(claim->settings->tags, &held.tags);
+	return !tags_are_equal(&held.tags, claim->settings->tags);
 }
 
 /* Returns the name of the vport or guest that has a better right to the address, or NULL. */

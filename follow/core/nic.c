@@ -299,7 +299,9 @@ static int check_and_write(struct vport_task *task, const struct vport_info *own
 		take_mac_from_stopped_nic(task);
 	if (wanted.ips_optional)
 		warning = remove_taken_addresses(task, own, &wanted.settings);
-	r = vport_task_write(task, &wanted);
+	r = owned_nic_hold_back(task, own, &wanted.settings, &warning);
+	if (r == 0)
+		r = vport_task_write(task, &wanted);
 	if (r == 0 && warning)
 		return fail(-ECANCELED, "%s", warning);
 	if (r == 0)

@@ -171,6 +171,15 @@ const struct vport_info *find_address_holder(const struct vport_task *task, cons
  * vport on any host, or NULL. Returns a warning, or NULL if the NIC keeps all its addresses. */
 const char *remove_taken_addresses(const struct vport_task *task, const struct vport_info *own,
 				   struct vport_update *settings);
+/* Whether both have the same tags, apart from dfw's own. */
+bool tags_are_equal(const struct string_map *a, const struct string_map *b);
+
+/* ---- owned_nics.c ---------------------------------------------------------------------------- */
+
+/* Takes out of the settings what the guest's owner must not change alone, and then sets *warning.
+ * `own` is the NIC's vport on any host, or NULL. Returns 0 or fail(). */
+int owned_nic_hold_back(const struct vport_task *task, const struct vport_info *own,
+			struct vport_update *settings, const char **warning);
 
 /* ---- guest_addresses.c ----------------------------------------------------------------------- */
 

@@ -30,8 +30,8 @@ enum privilege privileges_find(struct privileges *privileges, const struct vport
  * judged by the link as it is at that moment. */
 enum privilege privileges_of_claim(struct privileges *privileges, const struct vport *vport,
 				   uint16_t vlan, const struct dfw_addr *address);
-/* Returns what the owner of a guest would gain by declaring the address or prefix for its vport. Only
- * the operator's rules count. */
+/* Returns what the owner of a guest would gain by declaring the address or prefix for its vport.
+ * Only the operator's rules count. */
 enum privilege privileges_of_declared(struct privileges *privileges, const struct policy_vport *own,
 				      const struct group_prefix *declared);
 /* Returns up to `max` addresses by which the vport's VM would gain. The caller frees the items. */

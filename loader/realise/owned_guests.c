@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the owners of a platform's guests from switching their checks off. */
 #include "loader/realise/owned_guests.h"
+#include "policy/compile/evaluate.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 
@@ -28,7 +29,8 @@ bool owned_guests_need_guard(const struct policy *policy)
 
 		if (!owned_guests_must_obey(rule))
 			continue;
-		if (selects_vports(&rule->from) || selects_vports(&rule->to) || rule_compares(rule))
+		if (evaluate_selects_addresses(&rule->from) ||
+		    evaluate_selects_addresses(&rule->to) || rule_compares(rule))
 			return true;
 		if (rule_denies(rule) &&
 		    (selects_vports(&rule->applied_to) || selects_vports(&rule->tier->applied_to)))

@@ -11,7 +11,7 @@ struct rule;
 
 /* Whether the rule is the operator's, rather than a tenant's or the platform's own. */
 bool owned_guests_must_obey(const struct rule *rule);
-/* Whether a rule of the operator selects vports, and so depends on true addresses. */
+/* Whether a rule of the operator selects vports or addresses, and so depends on true addresses. */
 bool owned_guests_need_guard(const struct policy *policy);
 /* Whether the vport has an owner, and the profile that its platform's options select. */
 bool owned_guests_choose_checks(const struct policy *policy, const struct vport_spec *spec);

@@ -11,6 +11,8 @@
 #include "ops/policy/policy_follow.h"
 #include "ops/rpc/instance.h"
 #include "ops/status/status_records.h"
+#include "ops/vports/owner_changes.h"
+#include "ops/vports/vport_records.h"
 #include "libdfw/store/followed.h"
 #include "libdfw/store/policies.h"
 #include "libdfw/store/vports.h"
@@ -18,6 +20,7 @@
 #include "loader/serve/dfwd.h"
 #include "common/base/dict.h"
 #include "common/base/file.h"
+#include "loader/serve/evadable_denials.h"
 #include "loader/serve/follower_socket.h"
 #include "loader/services/endpoint_denials.h"
 #include "loader/change/staged_policy.h"
@@ -67,6 +70,7 @@ static const struct {
 	{"follower-blocks", NULL},
 	{"follower-changes", NULL},
 	{"follower-groups", NULL},
+	{"follower-owner-change", NULL},
 	{"follower-parts", NULL},
 	{"follower-stops", NULL},
 	{"follower-write", NULL},
@@ -206,6 +210,44 @@ static int find_blocked(const struct dfwd_request *request, struct arena *arena,
 	return 0;
 }
 DFWD_SERVES(follower_blocks, find_blocked);
+
+static int read_owned_spec(const struct owner_change *change, struct vport_spec *spec)
+{
+	struct string_list networks = change->networks;
+	_cleanup_json_ json_t *json =
+		record_encode(vport_update, (&(struct vport_update){.networks = &networks}));
+
+	snprintf(spec->name, sizeof(spec->name), "%s", change->name);
+	return spec_read(spec, json);
+}
+
+static int check_owner_change(const struct dfwd_request *request, struct arena *arena,
+			      const struct owner_change *change, struct owner_refusals *result)
+{
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
+	const int r = read_owned_spec(change, spec);
+	const struct policy_vport vport = vport_of_spec(spec);
+
+	if (r < 0)
+		return r;
+	list_for_each (text, &change->addresses) {
+		struct group_prefix declared = {};
+		enum privilege privilege;
+		uint32_t bits;
+
+		if (prefix_parse(*text, &declared.address, &bits) < 0)
+			continue;
+		declared.bits = (uint8_t)bits;
+		privilege = privileges_of_declared(request->d->learn.privileges, &vport, &declared);
+		if (privilege)
+			*list_push(arena, &result->addresses) =
+				(struct string_entry){*text, privilege_text(privilege)};
+	}
+	result->tags = evadable_denials_keep_tags(&request->d->realised, arena, &vport,
+						  &change->former_tags, &change->tags);
+	return 0;
+}
+DFWD_SERVES(follower_owner_change, check_owner_change);
 
 static int write_followed_part(const struct dfwd_request *request, struct arena *arena,
 			       const struct followed_part *part, struct change_counters *result)

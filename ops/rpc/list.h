@@ -127,6 +127,7 @@ DFWD(sandbox_failed)
 /* Followers */
 DFWD(follower_blocks)
 DFWD(follower_changes)
+DFWD(follower_owner_change)
 DFWD(follower_stops)
 DFWD(follower_parts)
 DFWD(follower_groups)

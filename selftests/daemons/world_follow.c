@@ -500,6 +500,70 @@ static bool applies_before_follower(const char *rules)
 	       does("policy apply --force --wait 30 " POLICY_FILE);
 }
 
+static void tag_guest(int n, int ip, const char *tags)
+{
+	put_file(pve_path(n, 0),
+		 text("net0: virtio=" MAC ",bridge=br0,firewall=1\nipconfig0: ip=10.77.0.%d/24\n"
+		      "tags: %s\n",
+		      n, ip, tags));
+}
+
+static void test_owners_changes(void)
+{
+	TEST("an owner cannot declare a management address, or one that the operator's rule names")
+	{
+		begin_platform(PROXMOX);
+		put_file("user.cfg", "acl:1:/vms/101:eve@pve:PVEVMAdmin:\n");
+		for (int n = 1; n <= 2; n++) {
+			configure(n, 0, n, n);
+			start_guest(n);
+		}
+		CHECK(follows(0, "") && does("group add dfw-management 10.77.0.60"));
+		CHECK(applies_before_follower("allow in from 10.77.0.21, 10.77.0.22 service ssh"));
+		CHECK(!sends_from(1, 21));
+		configure(1, 0, 1, 60);
+		CHECK(follows(0, "does without 10.77.0.60, which has a management address"));
+		CHECK(!sends_from(1, 60));
+		configure(1, 0, 1, 21);
+		CHECK(follows(0, "dfwctl vport set 101 --ip +10.77.0.21") && !sends_from(1, 21));
+	}
+	TEST("nor by a prefix in its ipfilter")
+	{
+		put_file("firewall/101.fw",
+			 "[OPTIONS]\nenable: 1\n[IPSET ipfilter-net0]\n10.77.0.16/28\n");
+		CHECK(follows(0, "does without 10.77.0.16/28") && !sends_from(1, 21));
+		put_file("firewall/101.fw", "");
+	}
+	TEST("it has such an address once that is granted, and a guest without an owner at once")
+	{
+		configure(2, 0, 2, 22);
+		CHECK(follows(0, "") && vport_has(2, "{'ips': ['10.77.0.22']}"));
+		CHECK(does("vport set 101 --ip +10.77.0.21") && sends_from(1, 21));
+		CHECK(follows(0, "") && !has_words(printed, "does without") && sends_from(1, 21));
+	}
+	TEST("an owner's change of a tag takes no guest out of a denial, but counts otherwise")
+	{
+		CHECK(applies_before_follower("r: drop in from tag env=test service ssh\n"
+					      "s: drop out applied-to not tag trusted"));
+		tag_guest(1, 21, "env-test;os-a");
+		CHECK(follows(0, "") && vport_has(1, "{'tags': {'env': 'test', 'os': 'a'}}"));
+		tag_guest(1, 21, "env-prod;os-b;trusted");
+		CHECK(follows(0, "keeps the tag env as it was*own/r*tag trusted*own/s"));
+		CHECK(vport_has(1, "{'tags': {'env': 'test', 'os': 'b'}}"));
+		CHECK(!json_object_get(json_object_get(vport_of(1), "tags"), "trusted"));
+	}
+	TEST("the change of a registered tag is the administrator's")
+	{
+		put_file("datacenter.cfg", "registered-tags: env-test;env-prod;trusted\n");
+		CHECK(follows(0, "") &&
+		      vport_has(1, "{'tags': {'env': 'prod', 'trusted': 'yes'}}"));
+		CHECK(does("group del dfw-management 10.77.0.60") &&
+		      writes(POLICY_FILE, base_policy));
+		CHECK(does("policy apply --force --wait 30 " POLICY_FILE));
+		leave_platform();
+	}
+}
+
 static void test_zones(void)
 {
 	const char *apart = "{'networks': ['lab/v']}", *joined = "{'networks': ['default/lab:v']}";
@@ -1453,6 +1517,7 @@ int main(void)
 	test_zones();
 	test_conflicts();
 	test_address_claims();
+	test_owners_changes();
 	test_limits_and_setup();
 	test_duplicates();
 	test_hooks_and_moves();

@@ -490,6 +490,7 @@ static void test_socket(void)
 			const bool is_needed = word_listed(
 				"follower-changes follower-groups follower-parts follower-write "
 				"follower-blocks follower-stops followed-guards guards-follow "
+				"follower-owner-change "
 				"vport-add vport-del vport-list vport-read-back vport-set "
 				"unquarantine",
 				name);
