@@ -349,7 +349,7 @@ static int remove_old_periods(struct flow_db *database, bool expires)
 /* Saves the position of the last scan, so that a restarted dfwd can continue there. */
 static void write_marks(struct db *db, const struct scan_marks *marks)
 {
-	db_run(db, "REPLACE INTO scan VALUES (1, ?, ?)", DB_INT(marks->until_ns),
+	db_run(db, "REPLACE INTO scan VALUES (1, ?, ?, 0)", DB_INT(marks->until_ns),
 	       DB_INT(marks->events_lost));
 	db_run(db, "DELETE FROM scanned_vports");
 	for (uint32_t slot = 0; slot < DFW_MAX_VPORTS; slot++) {
@@ -382,6 +382,7 @@ int flow_db_write(struct flow_db *database, struct batch *batch,
 	write_recorded_range(database, database->now);
 	if (marks)
 		write_marks(database->db, marks);
+	db_run(database->db, "UPDATE scan SET is_final = ?", DB_INT(database->is_final));
 	for (size_t n = 0; any && n < ARRAY_SIZE(spans); n++) {
 		struct period period;
 
@@ -428,14 +429,17 @@ static struct scan_marks *read_marks(struct db *db)
 	return TAKE_PTR(marks);
 }
 
-struct scan_marks *flow_db_resume(const char *path, bool new_datapath)
+struct scan_marks *flow_db_resume(const char *path, bool new_datapath, bool *was_cut_off)
 {
 	_cleanup_db_ struct db *db = NULL;
+	int64_t nr_open = 0;
 
 	if (db_open(path, &flow_db_format, &db) < 0)
 		return NULL;
 	if (!new_datapath)
 		return read_marks(db);
+	db_get_int(db, &nr_open, "SELECT count(*) FROM scan WHERE NOT is_final");
+	*was_cut_off = nr_open > 0;
 	db_run(db, "DELETE FROM scan");
 	return NULL;
 }

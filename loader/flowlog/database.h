@@ -18,6 +18,7 @@ struct flow_db {
 	int64_t since, until; /* when the open database began, and when it was last written */
 	int64_t overflows
 		[NR_LOSSES]; /* flows of the last write that did not fit into the day's quota */
+	bool is_final;	     /* dfwd ends after this write */
 	int error;
 	struct db *db; /* NULL: closed */
 };
@@ -51,8 +52,9 @@ int flow_db_write(struct flow_db *database, struct batch *batch,
 		  const struct loss losses[NR_LOSSES], const struct scan_marks *marks,
 		  bool expires);
 /* Returns the scan position that is saved in the database at `path` (malloc'd), or NULL. The
- * position refers to the datapath's counters, so it is deleted instead if the datapath is new. */
-struct scan_marks *flow_db_resume(const char *path, bool new_datapath);
+ * position refers to the datapath's counters, so it is deleted instead if the datapath is new.
+ * Then *was_cut_off is set if the previous dfwd had not finished writing, as in a power loss. */
+struct scan_marks *flow_db_resume(const char *path, bool new_datapath, bool *was_cut_off);
 /* Calls `lost` for each record of missed flows between `since` and `until`, in seconds since 1970.
  * Then calls `each` for the aggregates with flows in that range, until it returns false. */
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,

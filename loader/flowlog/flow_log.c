@@ -5,6 +5,7 @@
  * A batch is the flows that were summed in memory since the last write to the database. The helper
  * thread writes it and answers the queries, so that dfwd's event loop does not wait for the
  * disk. */
+#include <fcntl.h>
 #include <pthread.h>
 #include <sys/resource.h>
 
@@ -34,6 +35,9 @@
 #define CLOSE_MS	 3000
 #define MAX_UNTRUSTED	 4
 #define COPY_EVENTS	 (HEARS(DFW_EVENT_FLOW_COPIED) | HEARS(DFW_EVENT_FLOW_MERGED))
+
+/* This file of the run directory exists while a crash would lose records. */
+#define UNWRITTEN_MARK "flows.unwritten"
 
 struct flow_log_query {
 	struct flow_log_request request;
@@ -164,7 +168,8 @@ static void *run_job(void *data)
 {
 	struct flow_log_job *job = data;
 	struct flow_db *database = &job->database;
-	const bool needs_upkeep = (job->expires || job->marks) && access(database->path, F_OK) == 0;
+	const bool needs_upkeep = (job->expires || job->marks || database->is_final) &&
+				  access(database->path, F_OK) == 0;
 	const bool idle = job_is_empty(job) && !needs_upkeep;
 
 	/* On Linux, this lowers the priority of the calling thread only. */
@@ -223,10 +228,27 @@ static void count_loss(struct flow_log *log, enum flow_log_loss reason, struct l
 	log->totals[reason] += loss.count;
 }
 
+static void mark_unwritten(struct flow_log *log)
+{
+	_cleanup_close_ int fd = -1;
+	char path[PATH_MAX];
+
+	if (log->is_irreplaceable)
+		return;
+	log->is_irreplaceable = true;
+	fd = open(run_dir_path(instance_of(log), UNWRITTEN_MARK, path),
+		  O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd < 0)
+		log_errno(-errno, "%s", path);
+}
+
 static void end_job(struct flow_log *log)
 {
 	struct flow_log_job *job = TAKE_PTR(log->job);
+	char path[PATH_MAX];
 
+	if (job->stored && !log->is_irreplaceable)
+		unlink(run_dir_path(instance_of(log), UNWRITTEN_MARK, path));
 	for (int i = 0; i < NR_LOSSES; i++) {
 		loss_add(&log->unstored[i], job->losses[i]);
 		log->totals[i] += job->fresh[i];
@@ -269,10 +291,12 @@ static void begin_job(struct flow_log *log)
 	job->batch = log->scan.batch;
 	next->salt = job->batch->salt;
 	log->scan.batch = TAKE_PTR(next);
+	log->is_irreplaceable = false;
 	if (!instance->detached && log->scan.done_ns)
 		job->marks = scan_mark(&log->scan);
 	if (job->marks)
 		job->marks->events_lost = log->events_lost;
+	job->database.is_final = log->is_closing;
 	run_dir_path(instance, MARKED_FLOWS_FILE, job->marks_path);
 	state_dir_path(instance, FLOW_DB_FILE, job->database.path);
 	job->database.days = instance->config.history_days;
@@ -400,7 +424,7 @@ static void note_losses(struct flow_log *log)
 		log->totals[LOSS_UNSEEN] + log->totals[LOSS_UNWRITTEN] + log->totals[LOSS_FULL];
 
 	if (lost > log->noted_losses)
-		lost_records_note(instance_of(log)->name, "flow history",
+		lost_records_note(instance_of(log)->name, SCAN_LOSS_SOURCE,
 				  (uint64_t)(lost - log->noted_losses),
 				  "`dfwctl flow history` names the gaps");
 	log->noted_losses = lost;
@@ -538,10 +562,24 @@ static void resume_flow_log(struct flow_log *log, struct scan_marks *marks, int6
 		log->scan.salt = marks->salt;
 	log->scan.since_ns = log->scan.done_ns = marks->until_ns;
 	log->batch_began = wall - away;
-	if (marks->events_lost < log->events_lost)
+	if (marks->events_lost < log->events_lost) {
+		lost_records_note(instance_of(log)->name, SCAN_LOSS_SOURCE,
+				  log->events_lost - marks->events_lost,
+				  "events were lost while dfwd did not read them");
 		log->events_lost = marks->events_lost;
+	}
 	if (r < 0 || away_ns > AWAY_NS || !log->scan.realised->object->reopened)
 		count_loss(log, LOSS_AWAY, (struct loss){away, wall - away, wall});
+}
+
+/* Reports the records that the previous dfwd had only in memory when it ended. */
+static void report_crash(struct flow_log *log, int64_t wall)
+{
+	const int64_t since = sooner_of(log->batch_began, wall - (int64_t)(WRITE_NS / SECOND_NS));
+
+	count_loss(log, LOSS_EVENTS, (struct loss){1, since, wall});
+	lost_records_note(instance_of(log)->name, SCAN_LOSS_SOURCE, 0,
+			  "dfwd or its host has crashed before the last minute was stored");
 }
 
 static int open_flow_log(void *part)
@@ -553,6 +591,7 @@ static int open_flow_log(void *part)
 	const struct object *object = log->scan.realised->object;
 	char path[PATH_MAX];
 	const bool exists = access(state_dir_path(instance, FLOW_DB_FILE, path), F_OK) == 0;
+	bool was_cut_off = false;
 
 	log->scan.batch = calloc(1, sizeof(*log->scan.batch));
 	if (!log->scan.batch)
@@ -561,11 +600,15 @@ static int open_flow_log(void *part)
 	log->batch_began = log->written = wall;
 	log->events_lost = log->scan.realised->events->losses;
 	if (exists)
-		log->scan.marks = flow_db_resume(path, !object->reopened && !object->joins);
+		log->scan.marks =
+			flow_db_resume(path, !object->reopened && !object->joins, &was_cut_off);
 	if (log->scan.marks)
 		resume_flow_log(log, log->scan.marks, wall);
 	else if (exists)
 		count_loss(log, LOSS_AWAY, (struct loss){1, 0, wall});
+	was_cut_off |= access(run_dir_path(instance, UNWRITTEN_MARK, path), F_OK) == 0;
+	if (was_cut_off && is_enabled(log))
+		report_crash(log, wall);
 	log->scan.slot = DFW_MAX_VPORTS;
 	log->scan.logs = true;
 	log->write_ns = now + WRITE_NS;
@@ -576,19 +619,32 @@ static int open_flow_log(void *part)
 static void on_flow_log_event(void *part, const struct event_view *view)
 {
 	struct flow_log *log = part;
+	bool is_added = false;
 
 	if (!is_enabled(log))
 		return;
 	if (HEARS(view->event->type) & COPY_EVENTS)
 		scan_take_copy(&log->scan, view->event);
+	else if (view->event->type == DFW_EVENT_FLOW_CLOSED)
+		is_added = scan_take_end(&log->scan, view);
 	else
-		scan_take_drop(&log->scan, view);
+		is_added = scan_take_drop(&log->scan, view);
+	if (is_added)
+		mark_unwritten(log);
+}
+
+/* The datapath reports the ends that the flow log needs without being asked. */
+static uint32_t wanted_flow_events(void)
+{
+	return COPY_EVENTS;
 }
 
 /* After a crash, the next dfwd reads again what was not written. But the flow table no longer
  * tells the last bytes of a vport that has left, or the first counts of one that has arrived. */
 static void write_soon(struct flow_log *log)
 {
+	if (is_enabled(log))
+		mark_unwritten(log);
 	log->write_ns = MIN(log->write_ns, MAX(monotonic_ns(), log->job_ns + (uint64_t)SECOND_NS));
 }
 
@@ -632,7 +688,8 @@ static void close_flow_log(void *part)
 		if (log->queries[i])
 			__atomic_store_n(&log->queries[i]->replied, true, __ATOMIC_RELAXED);
 	idle = log->scan.batch && await_job(log);
-	if (idle && is_enabled(log) && log->scan.until_ns)
+	log->is_closing = true;
+	if (idle && is_enabled(log) && (log->scan.until_ns || log->is_irreplaceable))
 		begin_job(log);
 	scan_close(&log->scan);
 	if (!idle || !await_job(log))
@@ -645,8 +702,10 @@ static void close_flow_log(void *part)
 }
 
 const struct listener listener_flow_log = {
-	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT) | COPY_EVENTS,
+	.types = HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT) | HEARS(DFW_EVENT_FLOW_CLOSED) |
+		 COPY_EVENTS,
 	.open = open_flow_log,
+	.wants = wanted_flow_events,
 	.take = on_flow_log_event,
 	.vport_arrives = on_vport_arrives,
 	.vport_leaves = on_vport_leaves,

@@ -32,13 +32,16 @@ struct flow_log {
 	struct loss unstored[NR_LOSSES];
 	/* losses since dfwd started, without those of the current batch */
 	int64_t totals[NR_LOSSES];
-	int64_t noted_losses;	  /* the lost flows that `status` knows of */
+	int64_t noted_losses; /* the lost flows that `status` knows of */
+	/* The batch has something that the next dfwd could not read again after a crash. */
+	bool is_irreplaceable;
+	bool is_closing;
 	struct flow_log_job *job; /* the helper thread's work, or NULL */
 	struct flow_log_query *queries[MAX_QUERIES];
 	char trouble[256]; /* why the last write has failed, or "" */
 };
 
-/* Feeds dropped packets, copies of flows and moving vports to the flow log. Its data is
+/* Feeds dropped packets, ends and copies of flows, and moving vports to the flow log. Its data is
  * the struct flow_log. */
 extern const struct listener listener_flow_log;
 

@@ -60,20 +60,21 @@ static bool rebuild_table(struct logged_flows *flows, uint32_t nr, bool only_see
 	return true;
 }
 
-void logged_flows_put(struct logged_flows *flows, const struct logged_flow *flow)
+bool logged_flows_put(struct logged_flows *flows, const struct logged_flow *flow)
 {
 	struct logged_flow *known = logged_flows_find(flows, flow->id);
 
 	if (known) {
 		*known = *flow;
-		return;
+		return true;
 	}
 	if (flows->nr >= LOGGED_FLOWS_MAX)
-		return;
+		return false;
 	if (flows->nr >= room_of(flows->capacity) && !rebuild_table(flows, flows->nr + 1, false))
-		return;
+		return false;
 	*place_of_id(flows, flow->id) = *flow;
 	flows->nr++;
+	return true;
 }
 
 void logged_flows_take_copy(struct logged_flows *flows, uint64_t id, const struct dfw_event *event)

@@ -46,8 +46,8 @@ struct logged_flows {
 uint64_t logged_flow_id(uint64_t salt, const struct dfw_flow_key *key);
 /* Returns NULL if the table lacks the id. The result is valid until the table's next change. */
 struct logged_flow *logged_flows_find(const struct logged_flows *flows, uint64_t id);
-/* Stores a flow in place of any with its id. Without room or memory, the flow stays unknown. */
-void logged_flows_put(struct logged_flows *flows, const struct logged_flow *flow);
+/* Stores a flow in place of any with its id. False: there is no room or memory. */
+bool logged_flows_put(struct logged_flows *flows, const struct logged_flow *flow);
 /* Accounts for a DFW_EVENT_FLOW_COPIED or a DFW_EVENT_FLOW_MERGED of the flow with this id. */
 void logged_flows_take_copy(struct logged_flows *flows, uint64_t id, const struct dfw_event *event);
 /* Forgets the flows that are not marked as seen, and removes that mark from the others. */

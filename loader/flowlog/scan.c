@@ -10,6 +10,7 @@
 #include <dfw/midstream.h>
 #include <dfw/reason.h>
 
+#include "libdfw/control/lost_records.h"
 #include "libdfw/pins/wire.h"
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/resolved.h"
@@ -58,6 +59,7 @@ struct vport_scan {
 	struct flow_walk walk;
 	int64_t due; /* new flows that the scan should find */
 	int64_t counted, early;
+	int64_t unremembered; /* flows whose further bytes will be missed, for lack of room */
 };
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
@@ -140,8 +142,8 @@ static bool take_flow_news(struct vport_scan *vport_scan, const struct dfw_flow_
 	} else if (news->is_new) {
 		news->bytes = now.bytes;
 	}
-	if (before || now.is_seen)
-		logged_flows_put(&scanned->flows, &now);
+	if ((before || now.is_seen) && !logged_flows_put(&scanned->flows, &now))
+		vport_scan->unremembered++;
 	return true;
 }
 
@@ -504,6 +506,12 @@ static void end_logging(struct vport_scan *vport_scan)
 		vport_scan->scan->batch->losses[LOSS_UNSEEN] +=
 			open - vport_scan->early - scanned->refused;
 	scanned->refused = 0;
+	if (!vport_scan->unremembered)
+		return;
+	vport_scan->scan->batch->losses[LOSS_EVENTS] += vport_scan->unremembered;
+	lost_records_note(vport_scan->scan->realised->instance->name, SCAN_LOSS_SOURCE,
+			  (uint64_t)vport_scan->unremembered,
+			  "a vport has too many open flows to count the bytes of all");
 }
 
 static void end_vport_scan(struct vport_scan *vport_scan)
@@ -595,7 +603,7 @@ void scan_leaving_vport(struct scan *scan, const struct vport *vport)
 	server_names_close(&events->names);
 }
 
-/* ---- Drops ----------------------------------------------------------------------------------- */
+/* ---- Events ---------------------------------------------------------------------------------- */
 
 /* Whether the event reports a flow's first packet that the rules have denied. In monitor mode such
  * a packet creates a flow, which the scan finds. */
@@ -630,29 +638,29 @@ static bool is_icmp_response(const struct dfw_packet_event *packet)
 	       (ip.protocol != key.protocol || ip.icmp_type != key.icmp_type);
 }
 
-struct seen_drop {
+struct seen_event {
 	struct scan *scan;
 	struct sighting seen;
 };
 
-static int add_seen_drop(void *data)
+static int add_seen_event(void *data)
 {
-	const struct seen_drop *drop = data;
+	const struct seen_event *event = data;
 
-	batch_add(drop->scan->batch, drop->scan->realised, &drop->seen);
+	batch_add(event->scan->batch, event->scan->realised, &event->seen);
 	return 0;
 }
 
-void scan_take_drop(struct scan *scan, const struct event_view *view)
+bool scan_take_drop(struct scan *scan, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
 	struct scanned_vport *scanned = denies_start(event) ? scanned_of(scan, event->slot) : NULL;
 	const uint8_t direction = event->initiator & 1;
-	struct seen_drop drop = {.scan = scan};
+	struct seen_event drop = {.scan = scan};
 
 	scan->batch->losses[LOSS_UNSAMPLED] += event->suppressed;
 	if (!scanned || (view->packet && is_icmp_response(view->packet)))
-		return;
+		return false;
 	if (event->reason == DFW_REASON_NO_SERVER_NAME ||
 	    event->reason == DFW_REASON_OTHER_SERVER_NAME)
 		scanned->refused++;
@@ -669,8 +677,44 @@ void scan_take_drop(struct scan *scan, const struct event_view *view)
 				      .last = view->time_us / 1000000,
 				      .flows = 1,
 				      .nameless = &scanned->nameless};
-	if (arena_try(add_seen_drop, &drop) < 0)
+	if (arena_try(add_seen_event, &drop) < 0)
 		scan->batch->losses[LOSS_UNWRITTEN]++;
+	return true;
+}
+
+/* A flow that no scan has read yet counts as unseen instead. */
+bool scan_take_end(struct scan *scan, const struct event_view *view)
+{
+	const struct dfw_event *event = view->event;
+	struct scanned_vport *scanned = scanned_of(scan, event->slot);
+	const uint64_t bytes = event->bytes[DFW_ORIG] + event->bytes[DFW_REPLY];
+	const uint8_t direction = event->initiator & 1;
+	struct seen_event end = {.scan = scan};
+	struct logged_flow *logged;
+
+	if (!scanned || event->reason == DFW_REASON_PASSED)
+		return false;
+	logged = logged_flows_find(&scanned->flows, logged_flow_id(scan->salt, &event->key));
+	if (!logged || logged->state == LOGGED_UNREAD || bytes <= logged->bytes)
+		return false;
+	end.seen = (struct sighting){
+		.vport = scanned->vport,
+		.flow = &event->key,
+		.key = {.rule = event->rule,
+			.port = service_port(&event->key, direction),
+			.hello = event->server_name,
+			.direction = direction,
+			.protocol = event->key.protocol,
+			.verdict = event->would_drop ? TRAFFIC_MONITORED : TRAFFIC_ALLOWED,
+			.answered = event->packets[DFW_REPLY] > 0},
+		.first = view->time_us / 1000000,
+		.last = view->time_us / 1000000,
+		.bytes = (int64_t)(bytes - logged->bytes),
+		.nameless = &scanned->nameless};
+	logged->bytes = bytes;
+	if (arena_try(add_seen_event, &end) < 0)
+		scan->batch->losses[LOSS_UNWRITTEN]++;
+	return true;
 }
 
 /* ---- Copies and marks ------------------------------------------------------------------------ */

@@ -17,6 +17,8 @@
 #include "loader/flowlog/marks.h"
 #include "loader/flowlog/rounds.h"
 
+#define SCAN_LOSS_SOURCE "flow history" /* for lost_records_note() */
+
 struct event_view;
 
 struct scan {
@@ -42,8 +44,10 @@ void scan_begin(struct scan *scan);
 bool scan_step(struct scan *scan, uint64_t end_ns);
 /* Reads the last flows of a vport that is deleted or has moved away. */
 void scan_leaving_vport(struct scan *scan, const struct vport *vport);
-/* Adds a packet that a rule has denied. */
-void scan_take_drop(struct scan *scan, const struct event_view *view);
+/* Adds a packet that a rule has denied. Returns false if the event is of another kind. */
+bool scan_take_drop(struct scan *scan, const struct event_view *view);
+/* Likewise for the last bytes of a flow that a command or a new rule has ended. */
+bool scan_take_end(struct scan *scan, const struct event_view *view);
 /* Notes the bytes that another host's copy of a flow has brought. */
 void scan_take_copy(struct scan *scan, const struct dfw_event *event);
 /* Must be called before the batch is replaced. */

@@ -637,6 +637,12 @@ static bool has_gaps(const char *options, const char *gaps)
 	return shows(command, wanted);
 }
 
+static bool status_names(const char *words)
+{
+	dfwctl("status --local");
+	return has_words(printed, words);
+}
+
 static void test_gaps(void)
 {
 	TEST("a time without a flow log stays a gap, also after a restart")
@@ -689,6 +695,29 @@ static void test_gaps(void)
 		CHECK(datagram(&c, true, 8) && dfwd_start());
 		CHECK(has_gaps("--since 1h", "{'reason':'unseen','count':1}"));
 		CHECK(enforces_everywhere(OPEN));
+	}
+	TEST("a crash that loses a denied packet is a gap, and `status` says so; a restart is not")
+	{
+		passes_days(1);
+		on(1);
+		CHECK(!is_called(20, 2, 7009) && pauses_dfwd(1, ""));
+		CHECK(has_rows("--local --since 1h --port 7009", "{'flows':1}") && dfwd_restarts());
+		CHECK(has_gaps("--since 1h", "") && !status_names("has crashed"));
+		CHECK(!is_called(20, 2, 7009));
+		passes_seconds(1);
+		CHECK(dfwd_restarts() && has_gaps("--since 1h", "{'reason':'events'}"));
+		CHECK(status_names("flow history*has crashed"));
+	}
+	TEST("a flow that is killed between two scans has all its bytes")
+	{
+		struct conversation c = {.vm = 2, .peer = 20, .vm_port = 9202};
+
+		CHECK(datagram(&c, true, 8) && datagram(&c, false, 8));
+		CHECK(has_rows("--port 9202", "{'flows':1,'bytes':72}"));
+		for (int i = 0; i < 100; i++)
+			CHECK(datagram(&c, false, 972));
+		CHECK(does("flow kill --vport vm2 --port 9202"));
+		CHECK(has_rows("--port 9202", "{'flows':1,'bytes':100072}"));
 	}
 	TEST("a flow log that was deleted or shortened begins later")
 	{

@@ -3,7 +3,8 @@
 #include "libdfw/store/migrations/migrations.h"
 
 const struct db_migration flow_db_migrations[] = {
-	/* 5: the identity of a vport's guest */
-	{.sql = "ALTER TABLE vports ADD COLUMN vm_id TEXT"},
+	/* 5: the identity of a vport's guest, and whether dfwd has ended with its last write */
+	{.sql = "ALTER TABLE vports ADD COLUMN vm_id TEXT;"
+		"ALTER TABLE scan ADD COLUMN is_final INTEGER DEFAULT 1"},
 	{},
 };
