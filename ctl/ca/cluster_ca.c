@@ -454,6 +454,8 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		return status;
 	if (!old)
 		warn_of_shared_key(authority, name);
+	if (!old && !forget)
+		membership_warn_of_settings(call, name);
 	if (forget) {
 		membership_warn_of_feeds(call, name);
 		return print_trust_bundle(call, authority, "host forgotten");

@@ -20,6 +20,9 @@
 #include "ctl/ca/store.h"
 #include "sync/secure/address.h"
 #include "ctl/ca/results.h"
+#include "libdfw/store/facts.h"
+
+#define NAMED_VMS 20 /* in one warning */
 
 /* Writes this host's cluster address in canonical form. The port is optional in `value`. */
 static int own_address(const char *value, char canonical[WIRE_TEXT_LEN])
@@ -160,6 +163,47 @@ bool membership_is_refused(const struct invocation *call, const struct membershi
 			    "--force=lost-denial forgets it anyway",
 			    change->revoked);
 	return true;
+}
+
+/* Returns the name of the record's VM or machine if the host has written one of its settings. */
+static const char *name_if_written_by(struct arena *arena, const struct facts *facts,
+				      const char *host)
+{
+	const struct string_map ids = facts_below(arena, facts, FACT_BOUND_ID);
+
+	list_for_each (fact, facts) {
+		if (!streq(fact->host, host) || !fact_setting(fact->key) ||
+		    fact_has_lost(facts, fact))
+			continue;
+		return ids.nr ? ids.items[0].value : facts_value(facts, FACT_MACHINE);
+	}
+	return NULL;
+}
+
+void membership_warn_of_settings(const struct invocation *call, const char *host)
+{
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_db_ struct db *db = NULL;
+	_cleanup_query_ struct db_query query = {};
+	const char *names = NULL;
+	struct facts facts;
+	size_t nr = 0;
+
+	if (state_db_read(call->instance, &db) < 0)
+		return;
+	query = saved_facts_all(db);
+	while (saved_facts_next(&query, &arena, &facts)) {
+		const char *name = name_if_written_by(&arena, &facts, host);
+
+		if (name && ++nr <= NAMED_VMS)
+			names = names ? arena_printf(&arena, "%s, %s", names, name) : name;
+	}
+	if (nr > NAMED_VMS)
+		names = arena_printf(&arena, "%s and %zu more", names, nr - NAMED_VMS);
+	if (nr)
+		print_error("warning: the tags and other settings that %s has changed may stay: "
+			    "check %s by `dfwctl vm show`",
+			    host, names);
 }
 
 void membership_warn_of_feeds(const struct invocation *call, const char *host)

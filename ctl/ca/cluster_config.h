@@ -33,6 +33,8 @@ void cluster_config_add_seed(struct invitation *invitation, const char *address)
 /* Asks dfwd whether the change could cut off access to a host or would lift a denial, unless
  * --force waives that. Prints the reason if so. Without dfwd, only a `forget` is refused. */
 bool membership_is_refused(const struct invocation *call, const struct membership_change *change);
+/* Names the VMs and machines that have a setting from a host which is being revoked. */
+void membership_warn_of_settings(const struct invocation *call, const char *host);
 /* Names the feeds that a forgotten host has downloaded, as far as the cluster log tells. */
 void membership_warn_of_feeds(const struct invocation *call, const char *host);
 

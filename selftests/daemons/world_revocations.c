@@ -42,6 +42,10 @@ static void test_second_ca(void)
 	{
 		_cleanup_free_ char *path = host_text("%s" REUSABLE, hosts[1].folder);
 
+		on(2);
+		CHECK(does("vport add odd --mac 02:00:00:00:77:21") &&
+		      does("vport set odd --tag a=b"));
+		poll(NULL, 0, 2000);
 		on(0);
 		CHECK(ctl_to(path, host_text("cluster invite nodes --reusable")));
 		CHECK(does("cluster invite spare1") && does("cluster invite spare2"));
@@ -52,7 +56,9 @@ static void test_second_ca(void)
 		on(2);
 		CHECK(fails("block 10.77.0.21", 4, "h0"));
 		on(1);
-		CHECK(does("cluster adopt " REUSABLE) && does("cluster revoke h2"));
+		CHECK(does("cluster adopt " REUSABLE));
+		CHECK(shows("cluster revoke h2",
+			    "settings that h2 has changed may stay: check odd"));
 		world_parts = NULL;
 		poll(NULL, 0, DEAD_MS);
 		on(2);
