@@ -77,6 +77,12 @@ static int read_ufw_file(struct firewall *firewall, const char *folder, const ch
 
 	if (import_read(path, IMPORT_MAX_BYTES, &text, &nr) < 0)
 		return -EINVAL;
+	/* ufw writes its chains into this file even if it has no rules. */
+	if (streq(name, "user") && !text[strspn(text, " \t\n")])
+		diagnose(
+			firewall, RANK_WIDER, path,
+			"is empty, as ufw never writes it, so rules that drop may be lost: copy it "
+			"again");
 	read_iptables_text(firewall, path, family, arena_strdup(&firewall->arena, text), true);
 	return 0;
 }
