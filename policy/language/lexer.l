@@ -144,6 +144,9 @@ BLANK   [ \t\r]
 	return keyword->value;
 }
 
+(\xc2\xa0)+ {
+	return wrong_token(yyextra, "this is a %s: write an ordinary one", "no-break space");
+}
 [\x80-\xff]+                    |
 .                               return wrong_token(yyextra, "unexpected '%.40s'", yytext);
 

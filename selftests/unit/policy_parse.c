@@ -163,6 +163,10 @@ static const struct bad bads[] = {
 	{"a letter of no word is reported", "r: allow from @web\n", "a.dfw:1:15: unexpected '@'\n"},
 	{"binary garbage is one error", "r: allow\n\001\002\003 group a { x }\n\005\n",
 	 "a.dfw:2:1: byte 0x01: this is not text, a policy is UTF-8 without control characters\n"},
+	{"a no-break space, as from a web page, is named",
+	 "default\xc2\xa0"
+	 "drop\n",
+	 "a.dfw:1:8: this is a no-break space: write an ordinary one\n"},
 	{"broken UTF-8 is one error", "# \xc3\xa4\xff\n\xff\xff\n",
 	 "a.dfw:1:5: byte 0xff: this is not text, a policy is UTF-8 without control characters\n"},
 	{"profiles know their settings",
