@@ -145,7 +145,8 @@ without_nft() {
         chmod +x "$TMP/bare" && dfwd_end TERM && in_host nft delete table inet "dfw-$ID/host" &&
         DFWD=$TMP/bare dfwd_start && gets 2 &&
         holds 'any(.problems[]; .name == "guard" and (.text | test("redirects")))' status &&
-        ln -s "$(command -v nft)" "$TMP/bin" && holds '.guards == []' status && gets 0 &&
+        ln -s "$(command -v nft)" "$TMP/bin" &&
+        holds 'all(.problems[]; .name != "guard")' status && gets 0 &&
         in_host nft delete table inet r
 }
 it "without nft it passes, and status says so" without_nft

@@ -40,7 +40,7 @@ begin() {
 must "two lone hosts protect themselves" begin
 join() {
     cluster_init a && INVITE=--operator cluster_join a b && cluster_whole &&
-        says '.host_vports[0].confirm_left_s > 0' b status && runs b vport confirm host-b
+        says '.host_vports[0] | .enforcing and .confirm_left_s == 0' b status
 }
 must "they make a cluster, although no rule allows it" join
 

@@ -91,5 +91,5 @@ pins_all() { ctl vport set vm1 --tag n=2 >/dev/null && many_rules 3 && pins "r1 
 it "bpftool lists all rules of a small policy" pins_all
 pins_loaded() { many_rules 10001 && pins r2; }
 it "...and of a large one, those that the host has loaded" pins_loaded
-pins_new() { ctl vport set vm1 --tag n=10001 >/dev/null && pins r10001; }
-it "...also after a VM has got other rules" pins_new
+pins_new() { ctl vport set vm1 --tag n=10001 >/dev/null && pins "r2 r10001"; }
+it "...to which a VM's other rules are added" pins_new
