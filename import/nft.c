@@ -1142,6 +1142,15 @@ static void read_nft_rule(struct nft_reader *reader, const json_t *object)
 	*list_push(&firewall->arena, &chain->rules) = rule;
 }
 
+/* Is the object a table of dfw, or in one? On a host with vports, the ruleset has their guards. */
+static bool belongs_to_dfw(const json_t *object)
+{
+	const char *table = json_text_or(object, "table", json_text_or(object, "name", ""));
+
+	return strncmp(table, "dfw-", strlen("dfw-")) == 0 ||
+	       strncmp(table, "dfw.", strlen("dfw.")) == 0;
+}
+
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
 {
 	/* Rules are read last, since they refer to the other objects. */
@@ -1166,6 +1175,13 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 
 			if (!object)
 				continue;
+			if (belongs_to_dfw(object)) {
+				if (objects[kind].read == read_nft_table)
+					diagnose(firewall, RANK_NOTE, file,
+						 "left out: the table %s is dfw's own",
+						 json_text_or(object, "name", "?"));
+				continue;
+			}
 			reader.table =
 				import_text(firewall, "%s %s", json_text_or(object, "family", "?"),
 					    json_text_or(object, "table", "?"));
