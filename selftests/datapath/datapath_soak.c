@@ -229,7 +229,7 @@ static bool datapath_passes(const struct talk *t, int from, const struct segment
 	return action == TC_ACT_UNSPEC;
 }
 
-/* Does the end send after its flow has ended by design? docs/limits.md names these cases. */
+/* Does the end send after its flow has ended by design? corner-cases.md names these cases. */
 static bool outlives_flow(const struct talk *t, int from, const struct segment *s)
 {
 	const struct end *e = &t->ends[from], *other = &t->ends[!from];

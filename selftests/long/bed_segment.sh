@@ -74,7 +74,7 @@ adopts() {
     talk visitor "$WIRE" "$(address_of web1 0)" $WEB && step 1 && daily_work
 }
 looks() { step 2 1,2 && unready dhcp-prod; }
-# The flow log may miss the lease from which dfw learns the server's address (see docs/limits.md).
+# The flow log may miss the lease from which dfw learns the server's address (corner-cases.md).
 suggests() {
     step 2 '3,$' && asks_for_lease &&
         holds a 'any(.name == "dhcp1" and any(.learned_ips[]; . == "10.77.0.2"))' vport list &&

@@ -429,7 +429,7 @@ static bool passes(enum firewall firewall, const struct series *s, struct packet
 static void fail_over(struct series *s);
 
 /* Handles a SYN or SYN,ACK that has passed. dfw follows only the later of two handshakes on the
- * same ports, and resets a client that completes the other one: see docs/limits.md. */
+ * same ports, and resets a client that completes the other one: see corner-cases.md. */
 static void note_handshake(struct series *s, struct packet *p)
 {
 	const struct tcphdr *tcp = tcp_of(p);

@@ -616,7 +616,7 @@ static uint64_t count_refusals(const struct world *world)
 }
 
 /* A host that still awaits the VM, after a move that came to nothing, is no replica host, and a
- * former replica host may have an outdated copy: see docs/limits.md. */
+ * former replica host may have an outdated copy: see docs/reference/corner-cases.md. */
 static bool can_fail_over(const struct world *world)
 {
 	uint32_t nr_copies = 0;
