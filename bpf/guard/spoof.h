@@ -763,6 +763,30 @@ enum dhcp6_message {
 #define DHCP6_HEADER_BYTES  4
 #define DHCP6_MAX_OPTIONS   16
 
+#define DHCP6_IS_LEASE (1U << 30)
+
+/* Reads the option at `offset`. Returns the offset of the next one, or 0 after the last. For an
+ * address with a valid lifetime, returns its own offset with DHCP6_IS_LEASE. As a global function,
+ * this is verified once, and not for each option. */
+DFW_STEP __u32 dhcp6_read_option(context_t *ctx, __u32 offset, __u32 end)
+{
+	const __u32 body = offset + 2 * sizeof(__be16);
+	__be16 header[2];
+	__be32 valid;
+	__u32 next;
+
+	if (body > end || !context_load(ctx, offset, header, sizeof(header)))
+		return 0;
+	if (header[0] == bpf_htons(DHCP6_OPTION_IA_NA))
+		return body + DHCP6_IA_NA_BYTES;
+	next = body + bpf_ntohs(header[1]);
+	if (header[0] == bpf_htons(DHCP6_OPTION_IAADDR) && next <= end &&
+	    next >= body + DHCP6_VALID_AT + sizeof(valid) &&
+	    context_load(ctx, body + DHCP6_VALID_AT, &valid, sizeof(valid)) && valid)
+		return body | DHCP6_IS_LEASE;
+	return next;
+}
+
 /* Finds the first address with a valid lifetime in an IA_NA of a DHCPv6 message (RFC 8415 21.4,
  * 21.6), and returns its offset, or 0. */
 static __always_inline __u32 dhcp6_find_lease(context_t *ctx, const struct packet *p)
@@ -770,20 +794,10 @@ static __always_inline __u32 dhcp6_find_lease(context_t *ctx, const struct packe
 	const __u32 end = p->headers.l4_offset + p->headers.l4_bytes;
 	__u32 offset = p->headers.l4_offset + sizeof(struct udp) + DHCP6_HEADER_BYTES;
 
-	for (int i = 0; i < DHCP6_MAX_OPTIONS; i++) {
-		const __u32 body = offset + 2 * sizeof(__be16);
-		__be16 header[2];
-		__be32 valid;
-
-		if (body > end || !context_load(ctx, offset, header, sizeof(header)))
-			return 0;
-		offset = body + bpf_ntohs(header[1]);
-		if (header[0] == bpf_htons(DHCP6_OPTION_IA_NA))
-			offset = body + DHCP6_IA_NA_BYTES;
-		else if (header[0] == bpf_htons(DHCP6_OPTION_IAADDR) && offset <= end &&
-			 offset >= body + DHCP6_VALID_AT + sizeof(valid) &&
-			 context_load(ctx, body + DHCP6_VALID_AT, &valid, sizeof(valid)) && valid)
-			return body;
+	for (int i = 0; i < DHCP6_MAX_OPTIONS && offset; i++) {
+		offset = dhcp6_read_option(ctx, offset, end);
+		if (offset & DHCP6_IS_LEASE)
+			return offset & ~DHCP6_IS_LEASE;
 	}
 	return 0;
 }
