@@ -336,7 +336,7 @@ static __always_inline bool fast_track(struct packet *p, struct dfw_flow *flow,
 	 * without these features skip both checks. */
 	if (unlikely(config->flags & (DNS_GUARD_FLAGS | DFW_VPORT_STEERED)) &&
 	    (dns_guarded(p, config) ||
-	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(flow->rule))))
+	     (config->flags & DFW_VPORT_STEERED && steering_of_rule(p, flow->rule))))
 		return false;
 	if (unlikely(dfw_flow_is_half_open(flow)) && !fast_may_confirm(p, flow, config))
 		return false;

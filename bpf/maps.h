@@ -348,7 +348,7 @@ struct {
 	__uint(max_entries, DFW_MAX_STEERED_RULES);
 	__uint(map_flags, BPF_F_NO_PREALLOC);
 	__type(key, __u32);
-	__type(value, struct dfw_steering);
+	__type(value, struct dfw_steered_rule);
 } steered_rules SEC(".maps");
 
 struct {

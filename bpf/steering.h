@@ -77,7 +77,7 @@ DFW_STEP int inspector_admits(const struct packet *p, const struct dfw_vport_con
 		return false;
 	if (info->new_flows && !(info->flags & DFW_RULE_LIMIT_SOURCE))
 		return true;
-	rule = steering_of_rule(info->id);
+	rule = steering_of_rule(p, info->id);
 	if (!rule || !rule->inspector[DFW_IN] || !config->steering_tag)
 		return true;
 	window = window_at(rule->inspector[DFW_IN], config->steering_tag);
@@ -230,7 +230,7 @@ DFW_STEP int steering_plan(context_t *ctx, struct packet *p, const struct dfw_vp
 	if (!p || !config)
 		return DFW_REASON_INTERNAL;
 	p->scratch.steering = (struct steering_plan){};
-	rule = steering_of_rule(p->decision.rule);
+	rule = steering_of_rule(p, p->decision.rule);
 	if (!rule || p->verdict != VERDICT_PASS || config->flags & DFW_VPORT_JOINING)
 		return p->verdict;
 	if (rule->flags & DFW_STEERING_MIRRORS && !is_copy(ctx, p)) {

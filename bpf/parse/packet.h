@@ -347,9 +347,16 @@ static __always_inline struct dfw_vport_state *vport_state(__u32 slot)
 }
 
 /* Returns the clauses `mirror` and `inspect` of the rule with this id, or NULL. */
-static __always_inline const struct dfw_steering *steering_of_rule(__u32 rule)
+static __always_inline const struct dfw_steering *steering_of_rule(const struct packet *p,
+								   __u32 rule)
 {
-	return bpf_map_lookup_elem(&steered_rules, &rule);
+	const struct dfw_steered_rule *entry = bpf_map_lookup_elem(&steered_rules, &rule);
+	const struct dfw_steering *clauses;
+
+	if (!entry)
+		return NULL;
+	clauses = dfw_steering_in(entry, p->revision);
+	return clauses->flags ? clauses : NULL;
 }
 
 /* Has the VM sent a packet on this host while its vport was still closed for a live migration? */

@@ -29,7 +29,7 @@ enum dfw_steering_flag {
 	DFW_STEERING_NO_QUOTA = 1 << 3, /* its `limit` is above DFW_INSPECTED_PER_SECOND */
 };
 
-/* The value of the map `steered_rules`, by rule id. A missing device has the ifindex 0. */
+/* The clauses of a rule; it has none if `flags` is 0. A missing device has the ifindex 0. */
 struct dfw_steering {
 	__u32 flags; /* enum dfw_steering_flag */
 	__u32 mirror;
@@ -37,6 +37,22 @@ struct dfw_steering {
 	__u64 first_bytes; /* a flow is inspected until this much payload is back; 0: always */
 };
 DFW_ASSERT_SIZE(struct dfw_steering, 24);
+
+/* The value of the map `steered_rules`, by rule id. New clauses wait here for their revision, so that
+ * they take effect by the same write as the rest of their policy. */
+struct dfw_steered_rule {
+	struct dfw_steering present;
+	struct dfw_steering next;
+	__u16 next_revision; /* it wraps */
+	__u16 reserved[3];
+};
+DFW_ASSERT_SIZE(struct dfw_steered_rule, 56);
+
+DFW_INLINE const struct dfw_steering *dfw_steering_in(const struct dfw_steered_rule *rule,
+						      __u16 revision)
+{
+	return (__s16)(revision - rule->next_revision) >= 0 ? &rule->next : &rule->present;
+}
 
 /* The value of the map `steered_devices`, by ifindex. The element 0 counts for missing devices.
  * Times are CLOCK_MONOTONIC. */

@@ -415,24 +415,14 @@ int install_fill_rules(const struct compiled *tables, const uint32_t *rulesets,
 	return 0;
 }
 
-/* A vport keeps its tag as long as any of its rules has `mirror` or `inspect`. The host's own is
- * never steered: its devices carry the copies, and may lack Ethernet. */
 static void fill_steering(struct revision *revision, const struct vport_spec *spec,
 			  const struct dfw_vport_config *active, struct installed_vport *installed)
 {
-	struct steering *steering = &revision->realised->steering;
-	struct dfw_vport_config *config = &installed->config;
-	const uint32_t clauses =
-		steering_clauses(steering, revision->policy, installed->rules, config->hits_count);
+	const struct steered_vport vport = {spec, installed->rules, active->steering_tag,
+					    &installed->config};
 
-	if (spec_is_host(spec) || !clauses)
-		return;
-	config->flags |= DFW_VPORT_STEERED;
-	if (clauses & DFW_STEERING_INSPECTS)
-		config->flags |= DFW_VPORT_INSPECTED;
-	config->steering_tag = active->steering_tag;
-	if (!config->steering_tag)
-		config->steering_tag = steering_take_tag(steering, &revision->tags, spec->name);
+	steering_configure(&revision->realised->steering, revision->policy, &vport,
+			   &revision->tags);
 }
 
 static void fill_owned_guard(struct revision *revision, const struct vport_spec *spec,

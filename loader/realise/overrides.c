@@ -14,6 +14,7 @@
 #include "common/base/log.h"
 #include "loader/realise/overrides.h"
 #include "policy/language/model.h"
+#include "policy/language/text_write.h"
 #include "loader/realise/realise.h"
 #include "policy/compile/group_effect.h"
 
@@ -337,12 +338,29 @@ int overrides_change_members(struct realised *realised, const char *name,
 
 /* ---- Rollback -------------------------------------------------------------------------------- */
 
+/* Like policy_rule_text(), without `mirror` and `inspect`, which are not in the tables. */
+static int compiled_text(const struct policy *policy, uint32_t id, char **text)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *clauses = model_steering_text(&arena, policy_rule_by_id(policy, id));
+	const int r = policy_rule_text(policy, id, text);
+	char *begin;
+
+	if (r < 0 || !clauses)
+		return r;
+	clauses = arena_printf(&arena, " %s", clauses);
+	begin = strstr(*text, clauses);
+	if (begin)
+		memmove(begin, begin + strlen(clauses), strlen(begin + strlen(clauses)) + 1);
+	return 0;
+}
+
 /* Whether both policies have the rule or default with the same text. False without memory. */
 static bool same_rule(const struct policy *a, const struct policy *b, uint32_t id)
 {
 	_cleanup_free_ char *text_a = NULL, *text_b = NULL;
 
-	return policy_rule_text(a, id, &text_a) == 0 && policy_rule_text(b, id, &text_b) == 0 &&
+	return compiled_text(a, id, &text_a) == 0 && compiled_text(b, id, &text_b) == 0 &&
 	       strcmp(text_a, text_b) == 0;
 }
 

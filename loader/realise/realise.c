@@ -739,7 +739,8 @@ static int commit_rebuilt(struct revision *revision)
 	if (r == 0)
 		r = install_compiled(revision);
 	if (r == 0)
-		r = steering_add(&realised->steering, revision->policy);
+		r = steering_stage(&realised->steering, revision->policy,
+				   realised->revision.revision);
 	if (r == 0)
 		r = install_fill(revision);
 	took(&revision->took.make_us, &since);
@@ -851,13 +852,17 @@ static int commit_rollback(struct revision *revision)
 	if (r == 0)
 		return 0;
 	realised_fail(realised, r);
+	if (steering_stage(&realised->steering, revision->policy, realised->revision.revision) == 0)
+		steering_switch_vports(&realised->steering, revision->policy);
 	r = overrides_roll_back(realised, realised->policy, revision->policy);
 	if (r < 0)
 		return r;
-	steering_follow(&realised->steering, revision->policy);
 	/* Store the new generation in the kernel anyway, since a restarted dfwd resumes from it. */
 	realised->listed = false;
-	return revision_activate(realised, revision->generation, realised->revision.bank);
+	r = revision_activate(realised, revision->generation, realised->revision.bank);
+	if (r == 0)
+		steering_follow(&realised->steering, revision->policy);
+	return r;
 }
 
 int revision_commit(struct revision *revision)

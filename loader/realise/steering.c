@@ -221,40 +221,94 @@ static uint32_t clauses_of(const struct rule *rule)
 	return clauses;
 }
 
-static int add_rule(struct steering *steering, const struct rule *rule)
+/* Returns the kernel's form of a rule's clauses, and sets their devices up. `rule` may be NULL. */
+static struct dfw_steering want_clauses(struct steering *steering, const struct rule *rule)
 {
-	const int map = steering->vports->object->steered_rules;
-	struct dfw_steering entry = {.flags = clauses_of(rule), .first_bytes = rule->first_bytes};
-	struct dfw_steering present;
+	struct dfw_steering clauses = {};
 	const struct steering_target *target;
 
+	if (!is_steered(rule))
+		return clauses;
+	clauses.flags = clauses_of(rule);
+	clauses.first_bytes = rule->first_bytes;
 	if (rule->mirror) {
 		target = want_target(steering, &steering->mirrors, rule->mirror, update_mirror);
-		entry.mirror = target->ifindex[0];
+		clauses.mirror = target->ifindex[0];
 	}
 	if (rule->inspector) {
 		target = want_target(steering, &steering->inspectors, rule->inspector,
 				     update_inspector);
-		memcpy(entry.inspector, target->ifindex, sizeof(entry.inspector));
+		memcpy(clauses.inspector, target->ifindex, sizeof(clauses.inspector));
 	}
-	if (map_get(map, &rule->id, &present) == 0 && memcmp(&present, &entry, sizeof(entry)) == 0)
-		return 0;
-	return map_put(map, &rule->id, &entry);
+	return clauses;
 }
 
-int steering_add(struct steering *steering, const struct policy *policy)
-{
-	for (size_t i = 0; policy && i < policy->nr_rules; i++) {
-		const struct rule *rule = policy->rules[i];
-		const int r = is_steered(rule) ? add_rule(steering, rule) : 0;
+/* One pass over the map of rules. */
+struct rules_update {
+	struct steering *steering;
+	const struct policy *policy;
+	bool is_staged; /* the clauses wait for the revision after `active` */
+	uint16_t active;
+	bool has_waited; /* no packet is still being decided by an earlier revision */
+};
 
-		if (r == -E2BIG)
-			return fail(r, "more than %d rules have `mirror` or `inspect`",
-				    DFW_MAX_STEERED_RULES);
+static bool has_two_versions(const struct dfw_steered_rule *rule)
+{
+	return memcmp(&rule->present, &rule->next, sizeof(rule->next)) != 0;
+}
+
+static int update_rule(struct rules_update *update, uint32_t id, const struct rule *rule)
+{
+	const struct object *object = update->steering->vports->object;
+	const struct dfw_steering clauses = want_clauses(update->steering, rule);
+	struct dfw_steered_rule old = {}, new = {.present = clauses, .next = clauses};
+	int r = map_get(object->steered_rules, &id, &old);
+
+	if (r < 0 && r != -ENOENT)
+		return r;
+	if (update->is_staged)
+		new.present = *dfw_steering_in(&old, update->active);
+	if (has_two_versions(&new))
+		new.next_revision = (uint16_t)(update->active + 1);
+	if (memcmp(&old, &new, sizeof(new)) == 0)
+		return 0;
+	if (has_two_versions(&old) && !update->has_waited) {
+		r = object_grace_period(object);
 		if (r < 0)
-			return fail_errno(r, "rule %s: cannot set its devices", rule->name);
+			return r;
+		update->has_waited = true;
 	}
+	if (!new.present.flags && !new.next.flags)
+		return map_remove(object->steered_rules, &id);
+	return map_put(object->steered_rules, &id, &new);
+}
+
+static int update_rules(struct rules_update *update)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct policy *policy = update->policy;
+	const struct map_keys ids =
+		map_list_keys(update->steering->vports->object->steered_rules, &arena);
+	int r = 0;
+
+	for (size_t i = 0; i < ids.nr && r == 0; i++)
+		if (!policy || !is_steered(policy_rule_by_id(policy, ids.items[i])))
+			r = update_rule(update, ids.items[i], NULL);
+	for (size_t i = 0; policy && i < policy->nr_rules && r == 0; i++)
+		if (is_steered(policy->rules[i]))
+			r = update_rule(update, policy->rules[i]->id, policy->rules[i]);
+	if (r == -E2BIG)
+		return fail(r, "more than %d rules have `mirror` or `inspect`",
+			    DFW_MAX_STEERED_RULES);
+	if (r < 0)
+		return fail_errno(r, "cannot set the devices of `mirror` and `inspect`");
 	return 0;
+}
+
+int steering_stage(struct steering *steering, const struct policy *policy, uint16_t active)
+{
+	return update_rules(&(struct rules_update){
+		.steering = steering, .policy = policy, .is_staged = true, .active = active});
 }
 
 static void remove_unwanted(struct steering_targets *targets)
@@ -270,19 +324,6 @@ static bool has_device(const struct steering_targets *targets, uint32_t ifindex)
 		if (target->ifindex[DFW_IN] == ifindex || target->ifindex[DFW_OUT] == ifindex)
 			return true;
 	return false;
-}
-
-static int remove_stale_rules(const struct steering *steering, const struct policy *policy)
-{
-	_cleanup_arena_ struct arena arena = {};
-	const int map = steering->vports->object->steered_rules;
-	const struct map_keys ids = map_list_keys(map, &arena);
-	int r = 0;
-
-	for (size_t i = 0; i < ids.nr && r == 0; i++)
-		if (!policy || !is_steered(policy_rule_by_id(policy, ids.items[i])))
-			r = map_remove(map, &ids.items[i]);
-	return r;
 }
 
 static int remove_stale_devices(const struct steering *steering)
@@ -341,9 +382,7 @@ void steering_follow(struct steering *steering, const struct policy *policy)
 		target->wanted = false;
 	dict_for_each (target, &steering->inspectors)
 		target->wanted = false;
-	r = steering_add(steering, policy);
-	if (r == 0)
-		r = remove_stale_rules(steering, policy);
+	r = update_rules(&(struct rules_update){.steering = steering, .policy = policy});
 	if (r == 0) {
 		remove_unwanted(&steering->mirrors);
 		remove_unwanted(&steering->inspectors);
@@ -378,8 +417,9 @@ void steering_close(struct steering *steering)
 
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
-uint32_t steering_clauses(const struct steering *steering, const struct policy *policy,
-			  const struct dfw_rule_total_key *rules, size_t nr)
+/* Returns the clauses (enum dfw_steering_flag) that any of these `nr` rules of the policy has. */
+static uint32_t steering_clauses(const struct steering *steering, const struct policy *policy,
+				 const struct dfw_rule_total_key *rules, size_t nr)
 {
 	uint32_t clauses = 0;
 
@@ -416,6 +456,44 @@ uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, con
 	log_notice("vport %s: has the VLAN tag %u in mirrored and inspected packets", name,
 		   steering->last_tag);
 	return steering->last_tag;
+}
+
+/* A vport keeps its tag as long as any of its rules has `mirror` or `inspect`. The host's own is
+ * never steered: its devices carry the copies, and may lack Ethernet. */
+void steering_configure(struct steering *steering, const struct policy *policy,
+			const struct steered_vport *vport, struct slot_set *used)
+{
+	struct dfw_vport_config *config = vport->config;
+	const uint32_t clauses =
+		steering_clauses(steering, policy, vport->rules, config->hits_count);
+
+	if (spec_is_host(vport->spec) || !clauses)
+		return;
+	config->flags |= DFW_VPORT_STEERED;
+	if (clauses & DFW_STEERING_INSPECTS)
+		config->flags |= DFW_VPORT_INSPECTED;
+	config->steering_tag = vport->tag;
+	if (!config->steering_tag)
+		config->steering_tag = steering_take_tag(steering, used, vport->spec->name);
+}
+
+int steering_switch_vports(struct steering *steering, const struct policy *policy)
+{
+	const struct vports *vports = steering->vports;
+	struct slot_set used = {};
+	int r = 0;
+
+	for (size_t i = 0; i < vports->nr && r == 0; i++) {
+		struct vport *vport = vports->list[i];
+		struct dfw_vport_config next = vport->config;
+		const struct steered_vport steered = {vport->spec, vport->rules, next.steering_tag,
+						      &next};
+
+		steering_configure(steering, policy, &steered, &used);
+		if (next.flags != vport->config.flags)
+			r = switches_write(vports->object, vport, &next);
+	}
+	return r;
 }
 
 /* ---- State ----------------------------------------------------------------------------------- */

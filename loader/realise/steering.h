@@ -13,7 +13,7 @@
  * of the compiled tables. A map has them by rule id, so a changed clause reaches open flows.
  *
  * Invariants:
- *   - A rule's clauses are in the map before the rule decides a packet, and until it decides none.
+ *   - A packet gets the clauses of the revision that has decided it.
  *   - Each inspector of the policy is probed, even if no vport here uses it, so that its state is
  *     known before a VM arrives.
  *   - No two vports have the same tag, and a tag is not used again before all other free ones.
@@ -44,18 +44,28 @@ struct steering {
 	uint32_t last_tag;
 };
 
-/* Adds the clauses of `policy`, which may be NULL, beside those of the active one. Returns 0 or
- * fail(). */
-int steering_add(struct steering *steering, const struct policy *policy);
-/* Like steering_add(), and removes all others. After an error, steering_tick() tries again. */
+/* Prepares the clauses of `policy`, which may be NULL. They take effect with the revision after
+ * the `active` one. Returns 0 or fail(). */
+int steering_stage(struct steering *steering, const struct policy *policy, uint16_t active);
+/* Leaves only the clauses of the active policy. After an error, steering_tick() tries again. */
 void steering_follow(struct steering *steering, const struct policy *policy);
 /* Follows the devices of the active policy, and probes its inspectors. */
 void steering_tick(struct steering *steering, const struct policy *policy);
 void steering_close(struct steering *steering);
 
-/* Returns the clauses (enum dfw_steering_flag) that any of these `nr` rules of the policy has. */
-uint32_t steering_clauses(const struct steering *steering, const struct policy *policy,
-			  const struct dfw_rule_total_key *rules, size_t nr);
+struct steered_vport {
+	const struct vport_spec *spec;
+	const struct dfw_rule_total_key *rules; /* config->hits_count of them */
+	uint32_t tag;				/* the one that it has so far, or 0 */
+	struct dfw_vport_config *config;
+};
+
+/* Gives the vport's config the flags and the tag that its rules need under `policy`. `used` is as
+ * for steering_take_tag(). */
+void steering_configure(struct steering *steering, const struct policy *policy,
+			const struct steered_vport *vport, struct slot_set *used);
+/* Does that to the active configs, for a rollback that has no new tables. Returns 0 or fail(). */
+int steering_switch_vports(struct steering *steering, const struct policy *policy);
 /* Returns a new tag for the vport of this name, and logs it; or 0 if none is free. `used` has the
  * tags that are taken. It starts empty, and serves for all vports of one change. */
 uint32_t steering_take_tag(struct steering *steering, struct slot_set *used, const char *name);

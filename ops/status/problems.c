@@ -572,7 +572,8 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 bool problem_is_urgent(enum problem problem)
 {
 	return problem_kinds[problem].is_error || problem == PROBLEM_ADDRESS_REFUSED ||
-	       problem == PROBLEM_ADDRESS_LIMIT || problem == PROBLEM_ADDRESS_UNGRANTED;
+	       problem == PROBLEM_ADDRESS_LIMIT || problem == PROBLEM_ADDRESS_UNGRANTED ||
+	       problem == PROBLEM_INSPECTOR_BUSY;
 }
 
 struct reported_problem_list problems_report(struct arena *arena,

@@ -21,8 +21,10 @@
 	"others: drop in from not staff service tcp 24\n"          \
 	"rest: allow in service tcp 24\n}\n"
 #define VISIT "visit: allow in service tcp 22, tcp 25 for 200s\nmail: allow in service tcp 25\n"
-#define LIMIT "more than 16384 combinations"
-#define LAGS  "lacks the wanted state"
+/* The inspector does not exist, so it drops all that it gets. */
+#define INSPECTED "ips: allow out service tcp 27 inspect ips\n"
+#define LIMIT	  "more than 16384 combinations"
+#define LAGS	  "lacks the wanted state"
 
 static void wait_seconds(int seconds)
 {
@@ -86,6 +88,12 @@ static bool reaches6(int peer, int vm)
 static bool calls_out(int vm, int peer)
 {
 	return segment(&(struct conversation){.vm = vm, .peer = peer}, false, TH_SYN, 0);
+}
+
+static bool calls_port(uint16_t port)
+{
+	return segment(&(struct conversation){.vm = 1, .peer = 20, .peer_port = port}, false,
+		       TH_SYN, 0);
 }
 
 /* On a host that lags. The peer 99 is a management address. */
@@ -205,6 +213,18 @@ static void test_revert_at_start(void)
 		CHECK(shows("policy rollback", "only in part"));
 		CHECK(lags() && !reaches(20, 1, 26) && reaches(20, 1, 80));
 		CHECK(does("vport del vm3") && recovers());
+	}
+	TEST("...and restores its `inspect`, also at a vport that has no such rule any more")
+	{
+		CHECK(writes_heavy(INSPECTED) && does("policy apply " POLICY_FILE));
+		CHECK(!calls_port(27) && calls_port(28));
+		CHECK(enforces(BASE "tier more {\nips: allow out service tcp 27\n}\n"));
+		revive_heavy(125);
+		CHECK(adds_vport(3, "--tag heavy=1") && calls_port(27) && !lags());
+		CHECK(shows("policy rollback", "only in part"));
+		CHECK(lags() && !calls_port(27) && calls_port(28));
+		CHECK(dfwd_restarts() && lags() && !calls_port(27));
+		CHECK(does("vport del vm3") && enforces(BASE) && recovers());
 	}
 	TEST("a commit-confirm that ends while dfwd is dead needs no compile either")
 	{
@@ -452,6 +472,28 @@ static void test_each_call(void)
 	}
 }
 
+static void test_crashed_apply(void)
+{
+	TEST("wherever dfwd dies in an apply, `inspect` ends only with the rest of the policy")
+	{
+		bool has_died = true;
+
+		for (int call = 1; has_died && check_state.ok; call++) {
+			CHECK(enforces(BASE "tier t { " INSPECTED "}\n") && !calls_port(27));
+			CHECK(writes(POLICY_FILE,
+				     BASE "tier t { ips: allow out service tcp 27 mirror ids\n"
+					  "new: allow in service tcp 26 }\n"));
+			world->dies_at = call;
+			has_died = dfwctl("policy apply " POLICY_FILE) != 0;
+			world->dies_at = 0;
+			CHECK_EQ(calls_port(27), reaches(20, 1, 26));
+			dfwd_end(SIGKILL);
+			CHECK(dfwd_start());
+		}
+		CHECK(calls_port(27) && enforces(BASE));
+	}
+}
+
 static void test_cluster(void)
 {
 	TEST("a cluster refuses a policy that passes a limit only later")
@@ -529,6 +571,7 @@ int main(void)
 	if (check_quickly())
 		return host_end();
 	test_each_call();
+	test_crashed_apply();
 	host_remove();
 	cluster_begin();
 	test_cluster();

@@ -143,7 +143,8 @@ static void steer(const char *rule, struct dfw_steering steering)
 	steering.mirror = MIRROR;
 	steering.inspector[DFW_IN] = TO_VM;
 	steering.inspector[DFW_OUT] = FROM_VM;
-	host_map_update(&steered_rules, &id, &steering, BPF_ANY);
+	host_map_update(&steered_rules, &id,
+			&(struct dfw_steered_rule){.present = steering, .next = steering}, BPF_ANY);
 }
 
 /* Starts with new flows and an inspector that has seen nothing. */

@@ -184,6 +184,11 @@ flood() {
         because "answers: ${answers-none}; $(ctl stats)"
 }
 it "a flood at one vport costs its neighbour no packet" flood
+tells_busy() {
+    holds a '[.problems[] | select(.name == "inspector-busy") | .subject] == ["vm2"]' &&
+        [[ $(ctl status) == *vm2*inspector-busy* ]] || because "${FAIL_REASON:-$(ctl status)}"
+}
+it "...and status names only the flooded vport" tells_busy
 
 hangs() {
     inspector_on a && is_green a && kill -STOP "${INSPECTORS[a]}" && is_down a &&

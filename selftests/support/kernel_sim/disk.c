@@ -100,6 +100,8 @@ bool call_fails(int command)
 		return false;
 	if (world->no_new_maps && command == BPF_MAP_CREATE)
 		return true;
+	if (world->dies_at > 0 && --world->dies_at == 0)
+		raise(SIGKILL);
 	return world->fail_at > 0 && --world->fail_at == 0;
 }
 

@@ -95,6 +95,7 @@ struct world {
 	/* Faults of dfwd's bpf(2) calls, which then return ENOMEM: */
 	bool no_new_maps; /* no map can be created */
 	int fail_at;	  /* counts the calls down; the call that reaches 0 fails */
+	int dies_at;	  /* likewise, but that call kills dfwd */
 	struct device devices[MAX_DEVICES];
 	struct attached attached[MAX_ATTACHED];
 	uint32_t nr_attached;
