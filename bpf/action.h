@@ -74,6 +74,7 @@ static __noinline int carry_out(context_t *ctx, struct packet *p,
 		if (p->decision.resets)
 			reason = p->verdict;
 	} else if (unlikely(reason == DFW_REASON_SYN_CHALLENGE ||
+			    p->decision.port_probe == PORT_PROBE_DUE ||
 			    (reason_is_of_dns(reason) && p->decision.named_port))) {
 		action = answer_always(ctx, p, config);
 	}

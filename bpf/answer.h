@@ -2,6 +2,8 @@
 #ifndef DFW_BPF_ANSWER_H
 #define DFW_BPF_ANSWER_H
 
+#include <dfw/port_probe.h>
+
 #include "bpf/parse/parse.h"
 
 /* Rewrites a packet in place into the reply to it. Rejections (reject.h) and SYN flood challenges
@@ -53,7 +55,8 @@ static __always_inline __u64 answer_pseudo(const struct packet *p, __u32 protoco
 	return sum;
 }
 
-/* Builds a RST or, for a challenge, an ACK of data that was never sent (challenge.h). */
+/* Builds a RST; for a challenge, an ACK of data that was never sent (challenge.h); or the SYN that
+ * probes the VM's port. */
 static __always_inline void answer_fill_tcp(const struct packet *p, struct tcp *tcp, bool partial)
 {
 	__u32 bytes = p->headers.l4_bytes - p->headers.tcp_header_bytes;
@@ -67,6 +70,13 @@ static __always_inline void answer_fill_tcp(const struct packet *p, struct tcp *
 	if (p->decision.challenge) {
 		tcp->flags = TCP_ACK;
 		tcp->ack = bpf_htonl(p->decision.challenge);
+	} else if (p->decision.port_probe == PORT_PROBE_DUE) {
+		tcp->flags = TCP_SYN;
+		tcp->window = 0xffff;
+		if (p->direction == DFW_OUT)
+			tcp->source = bpf_htons(DFW_PORT_PROBE_SOURCE);
+		else
+			tcp->destination = bpf_htons(DFW_PORT_PROBE_SOURCE);
 	} else if (p->headers.tcp_flags & TCP_ACK) {
 		tcp->seq = bpf_htonl(p->headers.tcp_ack);
 	} else {

@@ -15,6 +15,7 @@
 #include <dfw/note.h>
 #include <dfw/own_host.h>
 #include <dfw/override.h>
+#include <dfw/port_probe.h>
 #include <dfw/path.h>
 #include <dfw/vport.h>
 #include <dfw/reason.h>
@@ -256,6 +257,13 @@ struct {
 	__type(key, struct dfw_probe_key);
 	__type(value, __u64);
 } probes SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_LRU_HASH);
+	__uint(max_entries, DFW_MAX_PORT_PROBES);
+	__type(key, struct dfw_port_probe_key);
+	__type(value, __u64);
+} port_probes SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_HASH);

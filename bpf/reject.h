@@ -339,7 +339,8 @@ static __always_inline bool frame_swap(context_t *ctx, __u32 offset, const __u32
 	       bpf_skb_store_bytes(ctx, offset + bytes, both, bytes, 0) == 0;
 }
 
-/* Readdresses the frame, which is a RST now, to the original's receiver. Returns the tc action. */
+/* Readdresses the frame, which is a RST or a port probe now, to the original's receiver. Returns
+ * the tc action. */
 DFW_STEP int send_onward(context_t *ctx, const struct packet *p)
 {
 	__u32 l4_offset;
@@ -364,7 +365,8 @@ DFW_STEP int write_and_send(context_t *ctx, struct packet *p, const struct dfw_v
 {
 	if (!p || !config || !reject_answer(ctx, p))
 		return TC_ACT_SHOT;
-	if (p->decision.resets_receiver)
+	if (p->decision.resets_receiver ||
+	    (p->decision.port_probe == PORT_PROBE_DUE && p->direction == DFW_IN))
 		return send_onward(ctx, p);
 	return send_back(ctx, config, p->direction);
 }
@@ -380,7 +382,7 @@ static __always_inline int send_answer(context_t *ctx, struct packet *p,
 /* Answers a SYN during a flood with a challenge ACK, or a refused DNS query with an error. Neither
  * needs a rate limit. The SYN gets one short answer, whereas the VM would send and repeat a
  * SYN,ACK. The DNS error goes only to the VM, is no longer than its query, and is a normal step
- * through a resolver's search list. */
+ * through a resolver's search list. A port probe has been limited already. */
 static __always_inline int answer_always(context_t *ctx, struct packet *p,
 					 const struct dfw_vport_config *config)
 {

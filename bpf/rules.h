@@ -111,13 +111,15 @@ static __always_inline int adopt(struct packet *p, const struct dfw_vport_config
 	const bool adopts = p->decision.new_device || vport_adopts(p);
 	enum dfw_port_answer answer;
 
-	if (!(adopts || dfw_vport_monitors(config, p->now_ns)) || p->flags & PACKET_STALE)
-		return DFW_REASON_TCP_NO_FLOW;
 	if (p->headers.tcp_flags & (TCP_SYN | TCP_RST))
 		return port_probe_hear(p) ? DFW_REASON_ADOPTING : DFW_REASON_TCP_NO_FLOW;
+	if (!(adopts || dfw_vport_monitors(config, p->now_ns)) || p->flags & PACKET_STALE)
+		return DFW_REASON_TCP_NO_FLOW;
 	if (tombstone_next_incarnation(config, &p->key))
 		return DFW_REASON_TCP_NO_FLOW;
-	answer = ask_for_server(p, config);
+	answer = p->decision.known_answer;
+	if (!answer)
+		answer = ask_for_server(p, config);
 	if (answer == DFW_PORT_AWAITED)
 		return DFW_REASON_ADOPTING;
 	if (!adopts)

@@ -130,19 +130,12 @@ static const struct listening *listeners_of(struct dfwd *d)
 {
 	static struct drop_recorder drop_recorder;
 	const struct listening table[] = {
-		{&listener_verdict_log, &d->instance},
-		{&listener_drop_log, &drop_recorder},
-		{&listener_flow_log, &d->flow_log},
-		{&learning, &d->learn},
-		{&listener_name_lookups, &d->name_lookups},
-		{&moves, &d->vports},
-		{&listener_staged_policy, &d->realised},
-		{&listener_evictions, &d->vports},
-		{&listener_subscribers, &d->events},
-		{&listener_port_probes, &d->vports},
-		{&listener_busy_drops, NULL},
-		{&listener_withheld_labels, &d->vports},
-		{},
+		{&listener_verdict_log, &d->instance},	    {&listener_drop_log, &drop_recorder},
+		{&listener_flow_log, &d->flow_log},	    {&learning, &d->learn},
+		{&listener_name_lookups, &d->name_lookups}, {&moves, &d->vports},
+		{&listener_staged_policy, &d->realised},    {&listener_evictions, &d->vports},
+		{&listener_subscribers, &d->events},	    {&listener_busy_drops, NULL},
+		{&listener_withheld_labels, &d->vports},    {},
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 

@@ -88,6 +88,13 @@ struct headers {
 	struct sctp_packet sctp; /* set by sctp_parse */
 } __attribute__((aligned(8)));
 
+/* How far the packet's connection is with the probe of <dfw/port_probe.h>. */
+enum port_probe_step {
+	PORT_PROBE_NONE,
+	PORT_PROBE_DUE,	 /* the packet becomes the probe */
+	PORT_PROBE_OVER, /* the VM has been asked, or need not be */
+};
+
 /* What has been decided about the packet, beside its verdict. */
 struct decision {
 	/* The deciding rule. */
@@ -123,7 +130,10 @@ struct decision {
 	__u8 resets;	      /* answer it with a RST, but count it under its own drop reason */
 	__u8 resets_receiver; /* with `resets`: the RST goes to the receiver instead */
 	__u8 deferred;	      /* nftables drops it, unless the host forwards it */
-	__u32 challenge;      /* DFW_REASON_SYN_CHALLENGE: the number that the sender must echo */
+	__u8 port_probe;      /* enum port_probe_step */
+	/* with PORT_PROBE_OVER: the enum dfw_port_answer that an outdated flow implies, or 0 */
+	__u8 known_answer;
+	__u32 challenge; /* DFW_REASON_SYN_CHALLENGE: the number that the sender must echo */
 } __attribute__((aligned(8)));
 
 /* What single steps keep for a while. It is never cleared. */

@@ -302,7 +302,7 @@ static __always_inline void exchange_read(struct exchange_copy *copy,
 	flow->generation = 0;
 	flow->revision = 0;
 	flow->rule_slot = NO_RULE_SLOT;
-	flow->flags &= DFW_FLOW_HELPER;
+	flow->flags &= DFW_FLOW_HELPER | DFW_FLOW_PROBED;
 	flow->initiator &= 1;
 	flow->inspected_bytes = 0;
 	if (!keeps_on_change || (flow->on_change != DFW_ON_CHANGE_KEEP &&

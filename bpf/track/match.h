@@ -45,7 +45,8 @@ static __always_inline enum flow_match match_related(context_t *ctx, struct pack
 }
 
 /* A VM that returns from a host without dfw finds its flows as it left them. Removes such a flow
- * when it has refused a segment, so that the connection is adopted instead. Returns true if so. */
+ * when it has refused a segment, so that the connection is adopted instead, in the flow's
+ * direction. Returns true if so. */
 static __always_inline bool remove_outdated(struct packet *p, const struct dfw_vport_config *config,
 					    struct dfw_flow *flow)
 {
@@ -60,6 +61,11 @@ static __always_inline bool remove_outdated(struct packet *p, const struct dfw_v
 	if ((__s64)(state->adopts_since_ns - flow->last_seen_ns) <= 0) {
 		flow_unlock(flow);
 		return false;
+	}
+	if (flow->start != DFW_START_GUESSED && !flow_is_unproven(flow, config)) {
+		p->decision.port_probe = PORT_PROBE_OVER;
+		p->decision.known_answer =
+			flow->initiator == DFW_IN ? DFW_PORT_LISTENS : DFW_PORT_CLOSED;
 	}
 	flow_end(p, config, flow, DFW_REASON_PASSED);
 	return true;

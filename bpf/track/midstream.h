@@ -55,12 +55,15 @@ static __always_inline void review_guess(struct packet *p, const struct dfw_vpor
 }
 
 /* Turns the sender's view into the client's. Returns how the client is known. */
-static __always_inline enum dfw_flow_start view_from_client(struct packet *p,
-							    const struct dfw_vport_config *config)
+DFW_STEP enum dfw_flow_start view_from_client(struct packet *p,
+					      const struct dfw_vport_config *config)
 {
-	const bool sender_serves = port_serves(p->headers.source_port, p->headers.destination_port);
 	__u16 reverse_fields = DFW_FIELDS_UNKNOWN;
+	bool sender_serves;
 
+	if (!p || !config)
+		return DFW_START_MISSED;
+	sender_serves = port_serves(p->headers.source_port, p->headers.destination_port);
 	if (sender_serves != port_serves(p->headers.destination_port, p->headers.source_port)) {
 		if (sender_serves)
 			view_reverse(p, DFW_FIELDS_UNKNOWN);

@@ -3,7 +3,7 @@
 #define DFW_BPF_REVALIDATE_H
 
 #include "bpf/names/names.h"
-#include "bpf/track/midstream.h"
+#include "bpf/track/port_probe.h"
 
 /*
  * Decides an existing flow again, as its first packet would be decided now: after a change of the
@@ -312,6 +312,8 @@ DFW_STEP int revalidate_end(struct packet *p, const struct dfw_vport_config *con
 	else if (!flow_stamped(p, flow))
 		flow_set_rule(p, flow, info, requester == flow->initiator ? slot : NO_RULE_SLOT,
 			      helper, port);
+	if (p->decision.port_probe == PORT_PROBE_OVER)
+		flow->flags |= DFW_FLOW_PROBED;
 	flow_stamp(p, flow);
 	flow_commit(config, &p->key, flow);
 	return VERDICT_PASS;
@@ -329,6 +331,10 @@ static __always_inline int revalidate(context_t *ctx, struct packet *p,
 		return verdict;
 	revalidate_learn(ctx, p);
 	review_flow(p, config, flow);
+	if (unlikely(flow_is_unproven(flow, config)) && !prove_client(p, config)) {
+		packet_restore_view(p);
+		return DFW_REASON_ADOPTING;
+	}
 	slot = classify_named(p, config, local_is_own(p, config));
 	slot = revalidate_expected(p, config, flow, slot);
 	return revalidate_end(p, config, flow, slot);

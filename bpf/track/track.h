@@ -544,6 +544,8 @@ DFW_STEP int flow_begin(struct packet *p, const struct dfw_vport_config *config,
 	flow->on_change = p->decision.would_drop ? DFW_ON_CHANGE_MONITORED : p->decision.on_change;
 	flow->initiator = p->direction;
 	flow->flags = p->decision.helper << DFW_FLOW_HELPER_SHIFT;
+	if (unlikely(p->decision.port_probe == PORT_PROBE_OVER))
+		flow->flags |= DFW_FLOW_PROBED;
 	flow->legs[from & 1].packets = p->headers.segments;
 	flow->legs[DFW_REPLY].saved = p->headers.fields;
 	if (unlikely(p->decision.helper)) {

@@ -27,7 +27,6 @@ enum dfw_event_type {
 	DFW_EVENT_FLOW_MERGED = 11,
 	DFW_EVENT_FLOW_READ = 12,   /* from dfwd: a round has read the flow, which may be closed */
 	DFW_EVENT_FLOW_LEAVES = 13, /* from dfwd: the flow's vport is deleted or has migrated */
-	DFW_EVENT_PORT = 14,	    /* dfwd shall probe key.local_port, see <dfw/port_probe.h> */
 };
 
 /* Evidence of who owns an IP address, for address learning: the `reason` of DFW_EVENT_ADDRESS. */

@@ -200,6 +200,7 @@ enum dfw_flow_flag {
 	 * it last read the flow. */
 	DFW_FLOW_TOUCHED = 1 << 1, /* packets have passed */
 	DFW_FLOW_CHANGED = 1 << 2, /* the state has changed */
+	DFW_FLOW_PROBED = 1 << 3,  /* adopted, and needs no probe of <dfw/port_probe.h> any more */
 	/* a replicated TCP connection that user space has not read yet, see <dfw/change.h> */
 	DFW_FLOW_UNCOLLECTED = 1 << 4,
 };

@@ -5,24 +5,39 @@
 #include <dfw/types.h>
 
 /*
- * If the ports of an adopted TCP connection do not tell its server, and the verdict depends on
- * that, the VM is asked whether it listens on its port:
+ * Anybody can connect from a service's port, so ports do not prove who is the server of an adopted
+ * TCP connection. If the verdict depends on that, the datapath asks the VM whether it listens:
  *
- *   1. The datapath sends DFW_EVENT_PORT, and drops the connection's segments meanwhile.
- *   2. dfwd sends the VM a SYN and then a RST, from the peer's address and DFW_PORT_PROBE_SOURCE.
- *   3. The datapath notes the VM's SYN-ACK or RST, and drops it.
+ *   1. Until there is an answer, it turns each segment of the connection into a SYN to the VM's
+ *      port, from the peer's address and DFW_PORT_PROBE_SOURCE.
+ *   2. It notes the VM's SYN-ACK or RST, and drops it. A SYN-ACK gets a RST.
+ *   3. The retransmitted segment is decided.
  *
- * Without an answer, <dfw/midstream.h> decides. A VM gains nothing by lying, since the rules for
- * the direction that it claims must allow the connection.
+ * A connection waits as long as the VM cannot be asked. Only if the VM stays silent does
+ * <dfw/midstream.h> decide. A VM gains nothing by lying, since the rules for the direction that it
+ * claims must allow the connection.
  */
 #define DFW_PORT_PROBE_SOURCE 9 /* discard */
 
-/* The `kind` of its entry in the map `probes`. The value is the time of the probe, with an enum
- * dfw_port_answer in its lowest bits. */
-#define DFW_PROBE_PORT(port) ((__u32)(port) << 16 | 0xffff)
+#define DFW_MAX_PORT_PROBES	   32768
+#define DFW_PORT_PROBES_PER_SECOND 1000 /* new entries of one vport */
+#define DFW_PORT_PROBES_BURST	   8192
 
-#define DFW_PORT_ANSWER_NS 500000000ULL	  /* how long the connection waits */
-#define DFW_PORT_VALID_NS  60000000000ULL /* the age at which a probe is repeated */
+/* How long a connection waits for the answer: the shortest usual retransmission timeout. */
+#define DFW_PORT_ANSWER_NS 200000000ULL
+/* The age at which a probe is repeated. It exceeds the intervals of retransmissions and keepalives,
+ * or each of them would become a probe. */
+#define DFW_PORT_VALID_NS 600000000000ULL
+
+/* The key of the map `port_probes`. The value is the time of the probe, with an enum
+ * dfw_port_answer in its lowest bits. */
+struct dfw_port_probe_key {
+	struct dfw_addr address;
+	__u32 slot;
+	__u16 port;
+	__u16 vlan;
+};
+DFW_ASSERT_SIZE(struct dfw_port_probe_key, 24);
 
 enum dfw_port_answer {
 	DFW_PORT_AWAITED,

@@ -5,7 +5,6 @@
 #include "loader/change/adoption.h"
 #include "common/base/clock.h"
 #include "loader/hooks/attach.h"
-#include "loader/kernel/ask.h"
 #include "loader/kernel/maps.h"
 #include "common/base/log.h"
 
@@ -67,25 +66,3 @@ void adoption_tick(const struct vports *vports)
 		if (vports->list[i]->adoption != ADOPTION_SETTLED)
 			await_vm(vports, vports->list[i]);
 }
-
-static void probe_port(void *part, const struct event_view *view)
-{
-	const struct dfw_event *event = view->event;
-	const struct vport *vport = ((const struct vports *)part)->slots[event->slot];
-	struct address_probe probe = {.vlan = event->key.vlan, .address = event->key.local};
-	int r;
-
-	if (!vport || !vport->ifindex || (event->direction == DFW_IN && !vport->spec->nr_macs))
-		return;
-	probe.reversed = vport->config.flags & DFW_VPORT_REVERSED;
-	probe.ifindex = vport->ifindex;
-	if (event->direction == DFW_OUT)
-		memcpy(probe.mac, event->mac, sizeof(probe.mac));
-	else
-		memcpy(probe.mac, vport->spec->macs[0].bytes, sizeof(probe.mac));
-	r = ask_vm_port(&probe, &event->key.remote, event->key.local_port);
-	if (r < 0)
-		log_debug("vport %s: cannot probe a port: %s", vport->spec->name, strerror(-r));
-}
-
-const struct listener listener_port_probes = {.types = HEARS(DFW_EVENT_PORT), .take = probe_port};

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_ADOPTION_H
 #define DFW_LOADER_ADOPTION_H
 
-#include "loader/state/listener.h"
 #include "loader/state/vports.h"
 
 /* Lets an existing vport adopt connections for so many seconds; 0 ends that. Returns 0 or fail().
@@ -16,7 +15,4 @@ void adoption_include_restored(const struct vports *vports, struct vport *vport)
 /* Whether the VM of a new vport, which has just been attached, runs already or arrives running
  * from a host without dfw. */
 bool adoption_finds_vm(const struct vport *vport);
-/* Sends the probes of <dfw/port_probe.h>. Its context is the struct vports. */
-extern const struct listener listener_port_probes;
-
 #endif

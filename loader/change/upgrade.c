@@ -157,7 +157,7 @@ static int list_previous_flow(const struct dfw_flow_entry *entry, void *data)
 	/* Clear the fields that only the previous datapath understands. The new one decides the
 	 * flow again. */
 	flow.lock = flow.generation = flow.rule_slot = flow.revision = 0;
-	flow.flags &= DFW_FLOW_HELPER;
+	flow.flags &= DFW_FLOW_HELPER | DFW_FLOW_PROBED;
 	list->flows[list->nr++] = (struct known){.key = entry->key,
 						 .flow = flow,
 						 .half_open = dfw_flow_is_half_open(&flow),

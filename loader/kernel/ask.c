@@ -4,12 +4,10 @@
 #include <errno.h>
 #include <linux/if_packet.h>
 #include <netinet/ip.h>
-#include <netinet/ip6.h>
 #include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
 
-#include <dfw/port_probe.h>
 #include <dfw/steering.h>
 #include <dfw/vport.h>
 
@@ -350,67 +348,6 @@ int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, siz
 	if (r < 0)
 		return r;
 	return send_packet(probe, probe->mac, mac, packet, bytes, mark_to_vm(probe));
-}
-
-/* Appends the IP header of a TCP segment without options or data. Returns the size of an address.
- * The header ends with the two addresses. */
-static size_t put_ip_header(struct probe_frame *packet, const struct dfw_addr *from,
-			    const struct dfw_addr *to)
-{
-	struct ip6_hdr ip6 = {.ip6_flow = htonl(6U << 28),
-			      .ip6_plen = htons(sizeof(struct tcphdr)),
-			      .ip6_nxt = IPPROTO_TCP,
-			      .ip6_hlim = IPDEFTTL};
-	struct iphdr ip = {.version = 4,
-			   .ihl = sizeof(ip) / 4,
-			   .tot_len = htons(sizeof(ip) + sizeof(struct tcphdr)),
-			   .frag_off = htons(IP_DF),
-			   .ttl = IPDEFTTL,
-			   .protocol = IPPROTO_TCP};
-
-	if (!addr_is_v4(to)) {
-		memcpy(&ip6.ip6_src, from, sizeof(ip6.ip6_src));
-		memcpy(&ip6.ip6_dst, to, sizeof(ip6.ip6_dst));
-		frame_append(packet, &ip6, sizeof(ip6));
-		return sizeof(ip6.ip6_src);
-	}
-	memcpy(&ip.saddr, from->bytes + 12, sizeof(ip.saddr));
-	memcpy(&ip.daddr, to->bytes + 12, sizeof(ip.daddr));
-	ip.check = htons(internet_checksum((const uint8_t *)&ip, sizeof(ip), 0));
-	frame_append(packet, &ip, sizeof(ip));
-	return sizeof(ip.saddr);
-}
-
-static int send_tcp_to_vm(const struct address_probe *probe, const struct dfw_addr *peer,
-			  const struct tcphdr *tcp)
-{
-	struct probe_frame packet = {};
-	const size_t address_bytes = 2 * put_ip_header(&packet, peer, &probe->address);
-	uint8_t *segment = packet.bytes + packet.nr;
-	uint16_t sum;
-
-	frame_append(&packet, tcp, sizeof(*tcp));
-	sum = htons(internet_checksum(segment - address_bytes, address_bytes + sizeof(*tcp),
-				      IPPROTO_TCP + sizeof(*tcp)));
-	memcpy(segment + offsetof(struct tcphdr, th_sum), &sum, sizeof(sum));
-	return ask_send_to_vm(probe, packet.bytes, packet.nr);
-}
-
-int ask_vm_port(const struct address_probe *probe, const struct dfw_addr *peer, uint16_t port)
-{
-	struct tcphdr tcp = {.th_sport = htons(DFW_PORT_PROBE_SOURCE),
-			     .th_dport = htons(port),
-			     .th_seq = htonl(1),
-			     .th_off = sizeof(tcp) / 4,
-			     .th_flags = TH_SYN,
-			     .th_win = UINT16_MAX};
-	const int r = send_tcp_to_vm(probe, peer, &tcp);
-
-	if (r < 0)
-		return r;
-	tcp.th_seq = htonl(2);
-	tcp.th_flags = TH_RST;
-	return send_tcp_to_vm(probe, peer, &tcp);
 }
 
 /* ---- Inspectors ------------------------------------------------------------------------------ */

@@ -48,9 +48,6 @@ int ask_send_from_vm(const struct address_probe *probe, const uint8_t next_hop[6
 		     const uint8_t *packet, size_t bytes);
 /* Sends an IP packet to the VM, regardless of the rules. */
 int ask_send_to_vm(const struct address_probe *probe, const uint8_t *packet, size_t bytes);
-/* Asks the VM whether it listens on this TCP port of its address, in the name of `peer`; see
- * <dfw/port_probe.h>. */
-int ask_vm_port(const struct address_probe *probe, const struct dfw_addr *peer, uint16_t port);
 
 /* Sends a probe through an inline inspector, by its device `ifindex`; see <dfw/steering.h>.
  * -EMSGSIZE: the device's MTU has no room for a guest's packet with two VLAN tags. */

@@ -113,6 +113,7 @@ static int shrink_maps(const struct dry_run *dry)
 		{"exchange", 1},
 		{"paths", 128},
 		{"uplink_list", 1},
+		{"port_probes", 128},
 		{"steered_rules", 1},
 		{"inspection_windows", 128},
 		{"inspected_segments", 128},

@@ -20,7 +20,6 @@
  */
 #define PER_PROCESS _Thread_local
 #include <dfw/flow.h>
-#include <dfw/port_probe.h>
 
 #include "common/base/dict.h"
 #include "selftests/daemons/dfwd_cluster.h"
@@ -329,15 +328,6 @@ static void check_rights(struct guest *guest, const struct connection *c)
 
 	promise(guest, !admits(guest, c->host), text("h%d denies by its tag", c->host));
 	promise(guest, crosses_vm(c, true, &frame), text("h%d allows by its tag", c->host));
-}
-
-/* Adoption may drop segments while it probes the guest's port, and TCP then sends them again. */
-static bool exchanges_if_adopted(struct guest *guest, struct connection *c)
-{
-	if (exchanges(guest, c))
-		return true;
-	poll(NULL, 0, DFW_PORT_ANSWER_NS / MILLISECOND + 1);
-	return exchanges(guest, c);
 }
 
 static void send_traffic(void)
@@ -671,7 +661,7 @@ static bool run_trial(void)
 		EACH_VM (guest) {
 			promise(guest, exchanges(guest, &guest->busy), "its busy connection lives");
 			if (!may_look_like_failover(guest))
-				promise(guest, exchanges_if_adopted(guest, &guest->bulk),
+				promise(guest, exchanges(guest, &guest->bulk),
 					"its bulk connection lives");
 			promise(guest, exchanges(guest, &guest->idle), "its idle connection lives");
 		}

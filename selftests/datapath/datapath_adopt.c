@@ -50,9 +50,10 @@ static const struct connection {
 	{"...and must not be called", 49153, 871, false, RPC_IN "drop out to 10.1.0.1"},
 };
 
+static uint32_t generation;
+
 static void enforce(const char *rules)
 {
-	static uint32_t generation;
 	struct policy *policy = must_parse(rules);
 
 	generation++;
@@ -61,16 +62,35 @@ static void enforce(const char *rules)
 	policy_free(policy);
 }
 
-/* The rate limit lets the VM not be asked for its ports. */
 static void adopt_under(const char *rules)
 {
 	host_forget(0);
 	host_map_clear(&tombstones);
-	host_map_clear(&probes);
+	host_map_clear(&port_probes);
 	host_state(0)->adopts_until_ns = UINT64_MAX;
-	host_state(0)->bucket_claims_ns =
-		host_now_ns + (CLAIMS_BURST + 1) * NS_PER_SECOND / CLAIMS_PER_SECOND;
+	host_state(0)->adopts_since_ns = 0;
 	enforce(rules);
+}
+
+/* The last segment that the datapath has sent to the VM by itself; no flags: none. */
+static struct tcp_fields for_vm;
+static uint32_t sequence = 100;
+
+static void note_own_segment(const context_t *skb, bool by_vm, int action)
+{
+	const uint8_t *tcp = skb->bytes + 34;
+
+	for_vm = (struct tcp_fields){};
+	if (action != (by_vm ? TC_ACT_REDIRECT : TC_ACT_UNSPEC) || memcmp(skb->bytes, vm.mac, 6))
+		return;
+	for_vm = (struct tcp_fields){
+		.source = get16(tcp), .destination = get16(tcp + 2), .flags = tcp[13]};
+}
+
+static bool is_probed(uint16_t port)
+{
+	return for_vm.flags == TH_SYN && for_vm.source == DFW_PORT_PROBE_SOURCE &&
+	       for_vm.destination == port;
 }
 
 static bool passes(const struct connection *connection, bool by_vm, uint8_t flags)
@@ -80,7 +100,7 @@ static bool passes(const struct connection *connection, bool by_vm, uint8_t flag
 	const struct tcp_fields tcp = {
 		.source = by_vm ? connection->vm_port : connection->peer_port,
 		.destination = by_vm ? connection->peer_port : connection->vm_port,
-		.seq = flags & TH_SYN ? 99 : 100,
+		.seq = flags & TH_SYN ? 99 : sequence,
 		.ack = flags & TH_ACK ? 100 : 0,
 		.flags = flags,
 		.window = 1000};
@@ -91,14 +111,23 @@ static bool passes(const struct connection *connection, bool by_vm, uint8_t flag
 	frame_tcp(&frame, &tcp);
 	frame_done(&frame);
 	host_skb_put(&skb, frame.bytes, (uint32_t)frame.len, (uint32_t)frame.len);
-	host_run(0, direction, &skb);
+	note_own_segment(&skb, by_vm, host_run(0, direction, &skb));
 	host_skb_drop(&skb);
 	return host_counters(0, direction)->passed.packets > before;
 }
 
+/* A probe gets no answer, so the segment is sent again after the wait. */
+static bool is_delivered(const struct connection *connection, bool by_vm)
+{
+	if (passes(connection, by_vm, TH_ACK))
+		return true;
+	host_now_ns += DFW_PORT_ANSWER_NS;
+	return is_probed(connection->vm_port) && passes(connection, by_vm, TH_ACK);
+}
+
 static bool talks(const struct connection *connection, bool vm_first)
 {
-	return passes(connection, vm_first, TH_ACK) && passes(connection, !vm_first, TH_ACK);
+	return is_delivered(connection, vm_first) && passes(connection, !vm_first, TH_ACK);
 }
 
 /* It makes no difference who speaks first, or whether the rules come before the vport. */
@@ -115,24 +144,50 @@ static void check_connection(const struct connection *connection)
 }
 
 /* Whether the connection goes on once the VM has answered a probe with these flags, or with 0 not
- * at all. It must survive a new policy, too. */
-static bool talks_after(uint16_t vm_port, uint16_t peer_port, const char *rules, uint8_t answer)
+ * at all. It must survive a later policy, without another probe. */
+static bool survives_probe(const struct connection *connection, uint8_t answer)
 {
-	const struct connection connection = {.vm_port = vm_port, .peer_port = peer_port};
-	const struct connection probe = {.vm_port = vm_port, .peer_port = DFW_PORT_PROBE_SOURCE};
+	const struct connection probe = {.vm_port = connection->vm_port,
+					 .peer_port = DFW_PORT_PROBE_SOURCE};
 	bool survives;
 
-	adopt_under(rules);
-	host_state(0)->bucket_claims_ns = 0;
-	CHECK(!passes(&connection, false, TH_ACK) && !passes(&connection, true, TH_ACK));
+	CHECK(!passes(connection, false, TH_ACK) && is_probed(probe.vm_port));
+	CHECK(!passes(connection, true, TH_ACK) && is_probed(probe.vm_port));
 	if (answer)
 		CHECK(!passes(&probe, true, answer | TH_ACK));
 	else
 		host_now_ns += DFW_PORT_ANSWER_NS;
-	survives = talks(&connection, false);
-	enforce(rules);
-	CHECK_EQ(talks(&connection, true), survives);
+	if (answer == TH_SYN)
+		CHECK_EQ(for_vm.flags, TH_RST);
+	survives = passes(connection, false, TH_ACK) && passes(connection, true, TH_ACK);
+	host_map_clear(&port_probes);
+	enforce(connection->rules);
+	CHECK_EQ(passes(connection, true, TH_ACK), survives);
 	return survives;
+}
+
+static bool talks_after(uint16_t vm_port, uint16_t peer_port, const char *rules, uint8_t answer)
+{
+	const struct connection connection = {
+		.vm_port = vm_port, .peer_port = peer_port, .rules = rules};
+
+	adopt_under(rules);
+	return survives_probe(&connection, answer);
+}
+
+/* Likewise for a connection to port 443 that was adopted before the rules had an opinion. */
+static bool talks_under_later_rules(bool was_monitored, uint8_t answer)
+{
+	const struct connection connection = {
+		.vm_port = 45000, .peer_port = 443, .rules = OPEN_OUT};
+
+	adopt_under(was_monitored ? OPEN_OUT : "default allow");
+	if (was_monitored)
+		vport_config(0, generation % 2)->flags |= DFW_VPORT_MONITOR;
+	CHECK(passes(&connection, false, TH_ACK) && passes(&connection, true, TH_ACK));
+	host_state(0)->adopts_until_ns = 0;
+	enforce(OPEN_OUT);
+	return survives_probe(&connection, answer);
 }
 
 static void test_probes(void)
@@ -150,9 +205,64 @@ static void test_probes(void)
 		CHECK(talks_after(8081, 443, OPEN_OUT, TH_RST));
 		CHECK(talks_after(8081, 443, OPEN_OUT, 0));
 	}
+	TEST("...also if the VM's port is ephemeral, or a rule names the intruder's")
+	{
+		CHECK(!talks_after(50051, 443, OPEN_OUT, TH_SYN));
+		CHECK(talks_after(50051, 443, OPEN_OUT, TH_RST));
+		CHECK(talks_after(50051, 443, OPEN_OUT, 0));
+		CHECK(!talks_after(9999, 50051, "allow out service tcp 50051", TH_SYN));
+		CHECK(talks_after(9999, 50051, "allow out service tcp 50051", TH_RST));
+	}
+	TEST("...and if the session was adopted in monitor mode, or under wider rules")
+	{
+		CHECK(!talks_under_later_rules(true, TH_SYN));
+		CHECK(talks_under_later_rules(true, TH_RST));
+		CHECK(!talks_under_later_rules(false, TH_SYN));
+		CHECK(talks_under_later_rules(false, TH_RST));
+		CHECK(talks_under_later_rules(false, 0));
+	}
+	TEST("beyond the rate limit of probes a connection waits, and is not guessed")
+	{
+		const struct connection connection = {.vm_port = 45000, .peer_port = 443};
+
+		adopt_under(OPEN_OUT);
+		for (uint16_t i = 0; i <= DFW_PORT_PROBES_BURST; i++)
+			passes(&(struct connection){.vm_port = 50000 + i, .peer_port = 443}, false,
+			       TH_ACK);
+		CHECK(!passes(&connection, false, TH_ACK) && !for_vm.flags);
+		host_now_ns += DFW_PORT_ANSWER_NS;
+		CHECK(!passes(&connection, false, TH_ACK) && is_probed(connection.vm_port));
+		host_now_ns += DFW_PORT_ANSWER_NS;
+		CHECK(talks(&connection, false));
+	}
+	TEST("an answer still holds for the next keepalive")
+	{
+		const struct connection connection = {.vm_port = 45000, .peer_port = 443};
+
+		adopt_under(OPEN_OUT);
+		CHECK(!passes(&connection, true, TH_ACK));
+		host_now_ns += 120 * NS_PER_SECOND;
+		CHECK(passes(&connection, true, TH_ACK));
+	}
+	TEST("a connection that has outrun its flow keeps its direction, and loses no segment")
+	{
+		const struct connection connection = {.vm_port = 41000, .peer_port = 50051};
+
+		adopt_under(OPEN_OUT);
+		CHECK(passes(&connection, true, TH_SYN));
+		CHECK(passes(&connection, false, TH_SYN | TH_ACK) && talks(&connection, true));
+		host_now_ns += NS_PER_SECOND;
+		host_state(0)->adopts_since_ns = host_now_ns;
+		sequence += 1 << 28;
+		CHECK(passes(&connection, false, TH_ACK));
+		enforce(OPEN_OUT);
+		CHECK(passes(&connection, false, TH_ACK));
+		sequence = 100;
+	}
 	TEST("a server on a high port keeps its client, and a denial of the port holds")
 	{
 		CHECK(talks_after(50051, 41000, "allow in", TH_SYN));
+		CHECK(talks_after(50051, 1500, "allow in", TH_SYN));
 		CHECK(!talks_after(41000, 50051, "drop in service tcp 41000\n" OPEN_OUT, TH_RST));
 	}
 }
@@ -187,7 +297,7 @@ int main(void)
 		adopt_under(RPC_IN OPEN_OUT);
 		CHECK(talks(&rpc, true));
 		enforce(OPEN_OUT);
-		CHECK(!talks(&rpc, true));
+		CHECK(!passes(&rpc, true, TH_ACK));
 	}
 	TEST("...and adoption then ends before the flow's tombstone does")
 	{

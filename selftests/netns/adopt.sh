@@ -36,7 +36,7 @@ default out drop
 tier test {
     ssh-in: allow in service tcp 2222
     nfs-in: allow in service tcp 2049
-    web-out: allow out service tcp 8080
+    web-out: allow out service tcp 8080, tcp 443
     wide-out: allow out service tcp 10000-65535
 }
 EOP
@@ -45,7 +45,8 @@ EOP
         talk out "${VM[1]}" "$WIRE_IP" 8080 && talk closed "$WIRE" "${VM_IP[1]}" 2223 &&
         listen "$WIRE" 50051 && talk high "${VM[1]}" "$WIRE_IP" 50051 &&
         talk high6 "${VM[1]}" "$WIRE_IP6" 50051 &&
-        listen "${VM[1]}" 45001 && talk back_door "$WIRE" "${VM_IP[1]}" 45001
+        listen "${VM[1]}" 45001 && talk back_door "$WIRE" "${VM_IP[1]}" 45001 &&
+        listen "${VM[1]}" 45002 && FROM_PORT=443 talk disguised "$WIRE" "${VM_IP6[1]}" 45002
 }
 must "connections of a VM that has no vport yet" talks_already
 goes_on() {
@@ -64,8 +65,19 @@ by_policy() {
 it "...under the rules for their initiator: forbidden ones stop" by_policy
 asks_vm() { talks high && talks high6 && silent back_door; }
 it "...also between two high ports, where the VM is asked whether it listens" asks_vm
+it "an intruder's session from a service's port does not pass for the VM's own" silent disguised
 killed() { ctl flow kill --vport vm1 --port 2222 >/dev/null && silent in && talks out; }
 it "a killed connection is not picked up again" killed
+# The connections stand still until dfwd is gone.
+without_dfwd() {
+    in_wire nft 'table ip pause { chain out { type filter hook output priority 0;
+        ip protocol tcp drop; }; }' && in_vm 1 nft 'table ip pause { chain out {
+        type filter hook output priority 0; ip protocol tcp drop; }; }' &&
+        ctl vport del vm1 >/dev/null && vport_add 1 && dfwd_end KILL &&
+        in_wire nft delete table ip pause && in_vm 1 nft delete table ip pause &&
+        talks high && silent back_door && dfwd_start
+}
+it "the kernel asks the VM without dfwd" without_dfwd
 cut() {
     ctl vport del vm1 >/dev/null && vport_add 1 --adopt 0 && silent out &&
         (($(dropped vm1 tcp-no-flow) > 0)) || because "${FAIL_REASON:-$(ctl stats vm1)}"

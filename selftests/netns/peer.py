@@ -55,6 +55,7 @@ def set_dscp(s, dscp):
 def talk(address, port, first=0, later=0):
     s = socket.socket(family(address))
     s.settimeout(10)
+    s.bind(("", int(os.environ.get("FROM_PORT", 0))))
     set_dscp(s, first)
     s.connect(socket.getaddrinfo(address, int(port))[0][4])
     set_dscp(s, later)

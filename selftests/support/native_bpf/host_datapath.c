@@ -34,6 +34,7 @@ void host_begin(void)
 	HOST_MAP(disagreements);
 	HOST_OUTER(limits);
 	HOST_MAP(probes);
+	HOST_MAP(port_probes);
 	HOST_MAP(would_drops);
 	HOST_MAP(secrets);
 	HOST_MAP(proven);

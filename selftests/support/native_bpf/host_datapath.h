@@ -356,6 +356,7 @@ static inline void host_forget(uint32_t slot)
 	host_map_clear(host_inner(&counters, slot));
 	host_map_clear(host_inner(&limits, slot));
 	host_map_clear(&probes);
+	host_map_clear(&port_probes);
 	host_map_clear(&event_losses);
 }
 

@@ -26,8 +26,9 @@
 /* Another host may claim any age. A century still fits into nanoseconds. */
 #define MAX_AGE_MS (100 * 365 * 86400000ULL)
 
-#define MAX_SCALE 14
-#define LEG_FLAGS 0x7f
+#define MAX_SCALE    14
+#define START_PROBED 0x80 /* in a record's `start`: DFW_FLOW_PROBED */
+#define LEG_FLAGS    0x7f
 
 /* ---- Records --------------------------------------------------------------------------------- */
 
@@ -89,6 +90,8 @@ void flow_to_record(const struct dfw_flow_key *key, const struct dfw_flow *flow,
 	record->flags = (uint8_t)((half_open ? FLOW_HALF_OPEN : 0) |
 				  (control ? 0 : flow->flags & FLOW_HELPER));
 	record->start = flow->start;
+	if (flow->flags & DFW_FLOW_PROBED)
+		record->start |= START_PROBED;
 	record->incarnation = flow->incarnation;
 	memcpy(record->legs, flow->legs, sizeof(record->legs));
 	if (control)
@@ -142,6 +145,17 @@ static void mark_resync(struct dfw_flow *flow, uint64_t now_ns)
 		flow->last_seen_ns = now_ns - RESYNC_IDLE_NS;
 }
 
+static void take_start(struct dfw_flow *flow, uint8_t recorded)
+{
+	const uint8_t start = recorded & ~START_PROBED;
+
+	if (start > DFW_START_GUESSED)
+		return;
+	flow->start = start;
+	if (recorded & START_PROBED)
+		flow->flags |= DFW_FLOW_PROBED;
+}
+
 int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct dfw_flow *flow)
 {
 	if (!state_fits(record->state, record->key.protocol) || record->initiator > DFW_OUT ||
@@ -169,8 +183,8 @@ int flow_from_record(const struct flow_record *record, uint64_t now_ns, struct d
 		flow->last_seen_ns += record->legs[DFW_ORIG].packets * NS_PER_S;
 		flow->legs[DFW_ORIG].packets = 0;
 	}
-	if (record->key.protocol == PROTOCOL_TCP && record->start <= DFW_START_GUESSED)
-		flow->start = record->start;
+	if (record->key.protocol == PROTOCOL_TCP)
+		take_start(flow, record->start);
 	if (record->flags & FLOW_RESYNC && record->key.protocol == PROTOCOL_TCP)
 		mark_resync(flow, now_ns);
 	return 0;
