@@ -11,6 +11,9 @@
 #include "policy/compile/vport_bitmaps.h"
 #include "common/base/ranges.h"
 
+#define FIELD_DSCP 0
+_Static_assert(DFW_FIELDS == 2, "each match field needs a translation");
+#define LAST_DSCP   63
 #define MEMBERS_MAX 16384 /* a larger group would take nft too long to load */
 
 /* Addresses are numbers of 128 bits, with IPv4 mapped into IPv6. */
@@ -18,14 +21,24 @@
 #define FIRST_IP4    ((number)0xffff << 32)
 #define LAST_IP4     (FIRST_IP4 | UINT32_MAX)
 
-/* Where in a rule an operand that selects vports appears: in the destination, or in the source of a
- * rule that allows or denies. That decides which addresses it stands for. */
+/* Where in a rule an operand appears. That decides which addresses it stands for if it selects
+ * vports, and whether doubt narrows or widens it. */
 enum position {
-	IN_DESTINATION, /* any address of the host, if it selects the host's vport */
-	IN_PERMISSION,	/* the addresses of the selected vports */
-	IN_DENIAL,	/* those, and the addresses whose owner is uncertain */
-	WITHOUT_VPORTS, /* none */
+	IN_PERMISSION, /* a source: the addresses of the selected vports */
+	IN_DENIAL,     /* those, and the addresses whose owner is uncertain */
+	/* any address of the host, if it selects the host's vport */
+	IN_PERMITTED_DESTINATION,
+	IN_DENIED_DESTINATION,
+	/* no vport's addresses */
+	IN_PERMISSION_WITHOUT_VPORTS,
+	IN_DENIAL_WITHOUT_VPORTS,
 	POSITIONS,
+};
+
+/* A group's addresses in one position. */
+struct known_group {
+	const struct ranges *addresses; /* NULL: not computed yet */
+	bool is_inexact;
 };
 
 struct translation {
@@ -34,10 +47,23 @@ struct translation {
 	struct realised *realised;
 	const struct policy *policy;
 	struct policy_vport own;
-	struct listing listing;			 /* the vports of all hosts; read on demand */
-	const struct ranges **groups[POSITIONS]; /* each group's addresses; computed on demand */
+	struct listing listing; /* the vports of all hosts; read on demand */
+	struct known_group *groups[POSITIONS];
 	const struct ranges *ip4, *ip6;
+	bool is_inexact; /* the present rule has host names, or a group above MEMBERS_MAX */
+	const struct rule *inexact_rule; /* the first such rule */
 };
+
+static bool doubt_widens(enum position position)
+{
+	return position == IN_DENIAL || position == IN_DENIED_DESTINATION ||
+	       position == IN_DENIAL_WITHOUT_VPORTS;
+}
+
+static bool is_destination(enum position position)
+{
+	return position == IN_PERMITTED_DESTINATION || position == IN_DENIED_DESTINATION;
+}
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
 
@@ -59,6 +85,79 @@ static void add_address_prefix(struct translation *t, struct ranges *set,
 			ranges_both(t->arena, t->ip6, ranges_of(t->arena, low, low | host_bits)));
 	else
 		ranges_add(t->arena, set, low, low | host_bits);
+}
+
+#define GAP_ORDERS (DFW_ADDR_BITS + 1)
+
+/* Returns the logarithm of the gap before the range i. A gap with an address of the host has the
+ * highest order: most hosts have their operators and cluster members nearby. */
+static unsigned int gap_order(const struct translation *t, const struct ranges *set, size_t i)
+{
+	const number low = set->items[i - 1].high, high = set->items[i].low;
+	const uint64_t upper_half = (uint64_t)((high - low) >> 64);
+
+	for (size_t k = 0; k < t->own.nr_addresses; k++) {
+		const number own = addr_number(&t->own.addresses[k]);
+
+		if (own > low && own < high)
+			return GAP_ORDERS - 1;
+	}
+	if (upper_half)
+		return 127 - (unsigned int)__builtin_clzll(upper_half);
+	return 63 - (unsigned int)__builtin_clzll((uint64_t)(high - low));
+}
+
+/* Fills the smallest gaps of a tidy set, until it has at most MEMBERS_MAX ranges. */
+static void fill_gaps(const struct translation *t, struct ranges *set)
+{
+	size_t nr_gaps[GAP_ORDERS] = {}, nr = set->nr;
+	unsigned int first_kept = 0;
+
+	for (size_t i = 1; i < set->nr; i++)
+		nr_gaps[gap_order(t, set, i)]++;
+	while (nr > MEMBERS_MAX)
+		nr -= nr_gaps[first_kept++];
+	nr = 1;
+	for (size_t i = 1; i < set->nr; i++) {
+		if (gap_order(t, set, i) < first_kept)
+			set->items[nr - 1].high = set->items[i].high;
+		else
+			set->items[nr++] = set->items[i];
+	}
+	set->nr = nr;
+}
+
+/* Widens or empties a tidy set that is too large for nft. Returns false if it has emptied it. */
+static bool fit_set(struct translation *t, struct ranges *set, enum position position)
+{
+	if (set->nr <= MEMBERS_MAX)
+		return true;
+	t->is_inexact = true;
+	if (doubt_widens(position))
+		fill_gaps(t, set);
+	else
+		set->nr = 0;
+	return set->nr > 0;
+}
+
+/* A long list is fitted in parts, so that it needs little memory. */
+static void add_members(struct translation *t, struct ranges *set, const struct packed_list *list,
+			enum position position)
+{
+	struct ranges members = {};
+
+	packed_for_each (member, list) {
+		if (!member->until || doubt_widens(position))
+			add_address_prefix(t, &members, &member->address, member->bits);
+		if (members.nr < 4 * MEMBERS_MAX)
+			continue;
+		ranges_tidy(&members);
+		if (!fit_set(t, &members, position))
+			return;
+	}
+	ranges_tidy(&members);
+	fit_set(t, &members, position);
+	add_set(t, set, &members);
 }
 
 static void list_all_vports(struct translation *t)
@@ -110,14 +209,11 @@ static void add_run_time_members(struct translation *t, struct ranges *set,
 		const struct packed_list *list = &members->groups[i].list;
 		uint64_t space;
 
-		if (policy_members_target(t->policy, members->groups[i].name, &space) != group ||
-		    list->nr > MEMBERS_MAX)
+		if (policy_members_target(t->policy, members->groups[i].name, &space) != group)
 			continue;
 		if (space != DFW_SPACE_ALL && !vport_in_space(&t->own, space))
 			continue;
-		packed_for_each (member, list)
-			if (!member->until || position == IN_DENIAL || position == WITHOUT_VPORTS)
-				add_address_prefix(t, set, &member->address, member->bits);
+		add_members(t, set, list, position);
 	}
 }
 
@@ -137,13 +233,20 @@ static void add_operand(struct translation *t, struct ranges *set, const struct 
 		add_set(t, set, group_addresses(t, operand->group, position));
 		break;
 	case OPERAND_PREFIX:
+		/* A name stands only for the remote end, whose addresses nftables cannot know. */
+		if (operand->fqdn && !is_destination(position)) {
+			t->is_inexact = true;
+			if (doubt_widens(position))
+				ranges_add(t->arena, set, 0, LAST_ADDRESS);
+		}
 		for (size_t n = 0; !operand->fqdn && operand_prefix(operand, n, &prefix); n++)
 			add_address_prefix(t, set, &prefix.address, prefix.bits);
 		break;
 	default:
-		if (position == WITHOUT_VPORTS)
+		if (position == IN_PERMISSION_WITHOUT_VPORTS ||
+		    position == IN_DENIAL_WITHOUT_VPORTS)
 			break;
-		if (position != IN_DESTINATION)
+		if (!is_destination(position))
 			add_selected_vports(t, set, operand, position);
 		else if (vport_meant(&(struct vport_query){.vport = &t->own}, operand))
 			ranges_add(t->arena, set, 0, LAST_ADDRESS);
@@ -156,10 +259,12 @@ static const struct ranges *without_exceptions(struct translation *t, struct ran
 					       enum position position)
 {
 	static const enum position negated[POSITIONS] = {
-		[IN_DESTINATION] = IN_DESTINATION,
 		[IN_PERMISSION] = IN_DENIAL,
 		[IN_DENIAL] = IN_PERMISSION,
-		[WITHOUT_VPORTS] = WITHOUT_VPORTS,
+		[IN_PERMITTED_DESTINATION] = IN_DENIED_DESTINATION,
+		[IN_DENIED_DESTINATION] = IN_PERMITTED_DESTINATION,
+		[IN_PERMISSION_WITHOUT_VPORTS] = IN_DENIAL_WITHOUT_VPORTS,
+		[IN_DENIAL_WITHOUT_VPORTS] = IN_PERMISSION_WITHOUT_VPORTS,
 	};
 	struct ranges exceptions = {};
 
@@ -174,19 +279,23 @@ static const struct ranges *without_exceptions(struct translation *t, struct ran
 static const struct ranges *group_addresses(struct translation *t, const struct group *group,
 					    enum position position)
 {
-	const struct ranges **known = &t->groups[position][group->index];
-	struct ranges *set;
+	struct known_group *known = &t->groups[position][group->index];
+	const bool was_inexact = t->is_inexact;
 
-	if (*known)
-		return *known;
-	set = arena_new(t->arena, struct ranges, 1);
-	add_run_time_members(t, set, group, position);
-	list_for_each (operand, &group->members)
-		add_operand(t, set, operand, position);
-	*known = without_exceptions(t, set, &group->exceptions, position);
-	if ((*known)->nr > MEMBERS_MAX)
-		*known = arena_new(t->arena, struct ranges, 1);
-	return *known;
+	if (!known->addresses) {
+		struct ranges *fitted = arena_new(t->arena, struct ranges, 1);
+		struct ranges set = {};
+
+		t->is_inexact = false;
+		add_run_time_members(t, &set, group, position);
+		list_for_each (operand, &group->members)
+			add_operand(t, &set, operand, position);
+		add_set(t, fitted, without_exceptions(t, &set, &group->exceptions, position));
+		fit_set(t, fitted, position);
+		*known = (struct known_group){fitted, t->is_inexact};
+	}
+	t->is_inexact = was_inexact || known->is_inexact;
+	return known->addresses;
 }
 
 /* A list that is empty, or has only negated operands, starts from `any`. */
@@ -228,7 +337,7 @@ static const struct ranges *compared_addresses(struct translation *t, const stru
 	}
 	list_for_each (operand, &rule->from)
 		if (rule_denies(rule) && !operand->negated)
-			add_operand(t, set, operand, WITHOUT_VPORTS);
+			add_operand(t, set, operand, IN_DENIAL_WITHOUT_VPORTS);
 	ranges_tidy(set);
 	return set;
 }
@@ -251,6 +360,7 @@ static void write_address(FILE *file, number address)
 /* The part of a rule for one address family. */
 struct family_rule {
 	const struct ranges *family, *from, *to;
+	struct ranges dscp; /* empty: any */
 	const char *verdict;
 };
 
@@ -271,11 +381,26 @@ static void write_address_match(const struct translation *t, const struct ranges
 	fputs("} ", t->file);
 }
 
+static void write_value_match(FILE *file, const char *field, const struct ranges *set)
+{
+	fprintf(file, "%s { ", field);
+	list_for_each (range, set) {
+		fprintf(file, "%u", (unsigned int)range->low);
+		if (range->high != range->low)
+			fprintf(file, "-%u", (unsigned int)range->high);
+		fputs(", ", file);
+	}
+	fputs("} ", file);
+}
+
 static void begin_rule(const struct translation *t, const struct family_rule *rule)
 {
 	fprintf(t->file, "\t\tmeta nfproto %s ", rule->family == t->ip4 ? "ipv4" : "ipv6");
 	write_address_match(t, rule->family, "saddr", rule->from);
 	write_address_match(t, rule->family, "daddr", rule->to);
+	if (rule->dscp.nr)
+		write_value_match(t->file, rule->family == t->ip4 ? "ip dscp" : "ip6 dscp",
+				  &rule->dscp);
 }
 
 /* Returns those of the `values` that lie between `base` and `base + last`, with `base` subtracted
@@ -290,18 +415,6 @@ static struct ranges values_from(const struct translation *t, const struct range
 			ranges_add(t->arena, &set, MAX(range->low, base) - base,
 				   MIN(range->high - base, last));
 	return set;
-}
-
-static void write_value_match(FILE *file, const char *field, const struct ranges *set)
-{
-	fprintf(file, "%s { ", field);
-	list_for_each (range, set) {
-		fprintf(file, "%u", (unsigned int)range->low);
-		if (range->high != range->low)
-			fprintf(file, "-%u", (unsigned int)range->high);
-		fputs(", ", file);
-	}
-	fputs("} ", file);
 }
 
 /* A struct traffic holds ports, ICMP types and protocol numbers in one number space, in which each
@@ -367,22 +480,45 @@ static const char *verdict_of(enum dfw_action action)
 	}
 }
 
-static void translate_rule(struct translation *t, const struct rule *rule)
+/* Writes the rule with this verdict. With `widens`, it matches whatever is in doubt. Returns
+ * whether something was, for lack of host names or of room. */
+static bool write_rule(struct translation *t, const struct rule *rule, bool widens,
+		       const char *verdict)
 {
-	const bool denies = rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
-	const struct ranges *to = list_addresses(t, &rule->to, IN_DESTINATION), *from;
-	const char *verdict = verdict_of(rule->action);
+	struct family_rule part = {
+		.dscp = values_from(t, &rule->fields[FIELD_DSCP], 0, LAST_DSCP),
+		.verdict = verdict,
+	};
 
-	if (!to->nr || rule->server_name)
-		return;
-	for (int i = 0; i < DFW_FIELDS; i++)
-		if (rule->fields[i].nr && !values_from(t, &rule->fields[i], 0, 0).nr)
-			return;
-	from = list_addresses(t, &rule->from, denies ? IN_DENIAL : IN_PERMISSION);
+	t->is_inexact = false;
+	part.to = list_addresses(t, &rule->to,
+				 widens ? IN_DENIED_DESTINATION : IN_PERMITTED_DESTINATION);
+	if (!part.to->nr)
+		return t->is_inexact;
+	part.from = list_addresses(t, &rule->from, widens ? IN_DENIAL : IN_PERMISSION);
 	if (rule_compares(rule))
-		from = ranges_both(t->arena, from, compared_addresses(t, rule));
-	write_family_rule(t, (struct family_rule){t->ip4, from, to, verdict}, rule->traffic);
-	write_family_rule(t, (struct family_rule){t->ip6, from, to, verdict}, rule->traffic);
+		part.from = ranges_both(t->arena, part.from, compared_addresses(t, rule));
+	part.family = t->ip4;
+	write_family_rule(t, part, rule->traffic);
+	part.family = t->ip6;
+	write_family_rule(t, part, rule->traffic);
+	return t->is_inexact;
+}
+
+/* `before_allowance`: a later rule of its tier allows something. */
+static void translate_rule(struct translation *t, const struct rule *rule, bool before_allowance)
+{
+	const struct range_list *vlans = &rule->fields[DFW_FIELD_VLAN];
+
+	if (rule->server_name || (vlans->nr && !values_from(t, vlans, 0, 0).nr))
+		return;
+	if (!write_rule(t, rule, rule_denies(rule), verdict_of(rule->action)))
+		return;
+	if (!t->inexact_rule)
+		t->inexact_rule = rule;
+	/* A packet that should perhaps have left the tier must not meet that allowance. */
+	if (rule->action == DFW_ACTION_PASS && before_allowance)
+		write_rule(t, rule, true, GUARD_DROP);
 }
 
 /* Writes a chain for each tier with rules for the vport. Returns their number. */
@@ -396,10 +532,14 @@ static size_t translate_tiers(struct translation *t, uint32_t slot)
 
 	for (int i = 0; i < nr; nr_tiers++) {
 		const struct tier *tier = rules[i]->tier;
+		int end = i, last_allowance = 0;
 
+		for (; end < nr && rules[end]->tier == tier; end++)
+			if (rules[end]->action == DFW_ACTION_ALLOW)
+				last_allowance = end;
 		fprintf(t->file, "\tchain " HOST_RULES_CHAIN "_tier%zu {\n", slot, nr_tiers);
-		for (; i < nr && rules[i]->tier == tier; i++)
-			translate_rule(t, rules[i]);
+		for (; i < end; i++)
+			translate_rule(t, rules[i], i < last_allowance);
 		fputs("\t}\n", t->file);
 	}
 	return nr_tiers;
@@ -413,8 +553,8 @@ static const char link_control[] =
 static const char dhcp_replies[] = "\t\tmeta nfproto ipv4 udp sport 67 udp dport 68 accept\n"
 				   "\t\tip6 daddr fe80::/10 udp sport 547 udp dport 546 accept\n";
 
-void host_rules_write(FILE *file, struct realised *realised, const struct policy *policy,
-		      const struct vport *vport)
+const struct rule *host_rules_write(FILE *file, struct realised *realised,
+				    const struct policy *policy, const struct vport *vport)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct translation t = {.file = file,
@@ -427,7 +567,7 @@ void host_rules_write(FILE *file, struct realised *realised, const struct policy
 
 	t.ip6 = ranges_others(&arena, t.ip4, LAST_ADDRESS);
 	for (size_t i = 0; i < POSITIONS; i++)
-		t.groups[i] = arena_new(&arena, const struct ranges *, policy->groups.nr);
+		t.groups[i] = arena_new(&arena, struct known_group, policy->groups.nr);
 	nr_tiers = translate_tiers(&t, vport->slot);
 	listing_free(&t.listing);
 
@@ -437,4 +577,5 @@ void host_rules_write(FILE *file, struct realised *realised, const struct policy
 	for (size_t i = 0; i < nr_tiers; i++)
 		fprintf(file, "\t\tjump " HOST_RULES_CHAIN "_tier%zu\n", vport->slot, i);
 	fprintf(file, "\t\t%s\t}\n", verdict_of(policy->defaults[DFW_IN].action));
+	return t.inexact_rule;
 }

@@ -15,6 +15,7 @@
 #include "loader/host/host_tables.h"
 #include "loader/kernel/nft.h"
 #include "common/system/sandbox.h"
+#include "policy/language/model.h"
 
 #define REFRESH_NS (5 * SECOND_NS)
 
@@ -69,15 +70,22 @@ bool host_tables_outdated(const struct host_tables *tables)
 }
 
 /* Writes the chain `fallback`, which sends a packet to the rules of its device's vport. */
-static void write_fallback_chains(FILE *file, struct realised *realised,
+static void write_fallback_chains(FILE *file, struct host_tables *tables,
 				  const struct policy *policy)
 {
-	const struct vports *vports = realised->vports;
+	const struct vports *vports = tables->realised->vports;
 	const struct vport *of_all = host_vport_of_all(vports);
 
-	for (size_t i = 0; i < vports->nr; i++)
+	tables->inexact_rule[0] = '\0';
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct rule *inexact = NULL;
+
 		if (has_fallback(vports->list[i]))
-			host_rules_write(file, realised, policy, vports->list[i]);
+			inexact = host_rules_write(file, tables->realised, policy, vports->list[i]);
+		if (inexact)
+			snprintf(tables->inexact_rule, sizeof(tables->inexact_rule), "%s/%s",
+				 inexact->tier->name, inexact->name);
+	}
 	fputs("\tchain fallback {\n", file);
 	for (size_t i = 0; i < vports->nr; i++) {
 		const struct vport *vport = vports->list[i];
@@ -144,7 +152,7 @@ void host_tables_refresh(struct host_tables *tables)
 	if (!policy)
 		return;
 	file = must_have(open_memstream(&tables->rules, &bytes));
-	write_fallback_chains(file, realised, policy);
+	write_fallback_chains(file, tables, policy);
 	if (fclose(file) != 0)
 		out_of_memory();
 }

@@ -23,7 +23,8 @@ struct host_tables {
 	struct realised *realised;
 	struct host_devices *devices;
 
-	char *rules;	     /* the chains with the fallback rules; NULL: no vport has any */
+	char *rules; /* the chains with the fallback rules; NULL: no vport has any */
+	char inexact_rule[DFW_RULE_NAME_LEN]; /* one that they make stricter, or empty */
 	uint64_t settings;   /* a hash of the policy and the vports that `rules` was made for */
 	uint64_t changes;    /* the number of changes of groups and other vports at that time */
 	uint64_t refresh_ns; /* such changes wait until this time of CLOCK_MONOTONIC */

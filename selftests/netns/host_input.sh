@@ -58,3 +58,50 @@ stops_after_change() {
         ctl vport set vm3 --ip 10.77.0.33 >/dev/null && dfwd_end TERM && boot_rules_name 10.77.0.33
 }
 it "...and have the last change before dfwd stopped" stops_after_change
+
+# ---- Denials that nftables cannot have exactly ---------------------------------------------------
+
+# at_boot RULES: the host boots with these, and ports 22 and 23 are otherwise allowed
+at_boot() {
+    dfwd_start && apply <<<"default out allow
+            group listed { 192.0.2.1 }
+            $1
+            tier last { both: allow in service tcp 22, tcp 23 }" && "${@:2}" &&
+        dfwd_end TERM && nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --detach 2>>"$LOG" &&
+        in_host nft flush ruleset && opens "$WIRE" 10.77.0.100 23 &&
+        in_host nft -f "$STATE/guard.nft"
+}
+warns_of() {
+    has_gap() { ctl status 2>&1 | tr -s ' \n' ' ' | grep -q "denies more.*$1"; }
+    until_true 30 has_gap "$1" || because "$(ctl status)"
+}
+by_name() {
+    at_boot 'tier t { dns: allow out to 10.77.0.53 service dns
+        bad: reject in from fqdn "bad.example" service tcp 23
+        away: drop to fqdn "bad.example" }' warns_of t/bad && filters "$WIRE" 10.77.0.100
+}
+it "at boot, a denial by host name holds for every source, and status says so" by_name
+# The wire is one of 100,000 members. VM 2 is none.
+fills_list() {
+    awk 'BEGIN { for (i = 0; i < 100000; i++)
+        printf "100.%d.%d.%d\n", i / 16384, i / 64 % 256, i % 64 * 4 }' >"$TMP/list" &&
+        echo "$WIRE_IP" >>"$TMP/list" && ctl group add listed --file "$TMP/list" >/dev/null &&
+        warns_of t/bad
+}
+by_list() {
+    at_boot 'tier t { bad: reject in from listed service tcp 23 }' fills_list &&
+        filters "$WIRE" 10.77.0.100 && opens "${VM[1]}" 10.78.0.1 23
+}
+it "...a large group denies its members, and not everybody" by_list
+by_pass() {
+    at_boot 'tier t { on: pass in from listed service tcp 23
+        others: allow in service tcp 23 }
+        tier u { bad: drop in from listed service tcp 23 }' &&
+        closed "$WIRE" 10.77.0.100 23 && opens "${VM[1]}" 10.78.0.1 23
+}
+it "...also if a pass leads to the denial" by_pass
+by_dscp() {
+    at_boot 'tier t { bad: reject in service tcp 23 dscp ef }' && opens "$WIRE" 10.77.0.100 23 &&
+        probe_says refused "$WIRE" nc -nvz -w 10 -T ef 10.77.0.100 23
+}
+it "...and a denial by DSCP holds" by_dscp
