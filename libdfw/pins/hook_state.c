@@ -71,7 +71,7 @@ static enum filter_role role_of_filter(uint32_t handle)
 {
 	if (handle == FILTER_MAIN_AGAIN)
 		return FILTER_MAIN;
-	if (handle >= FILTER_FRONT && handle <= FILTER_HOST)
+	if (handle >= FILTER_FRONT && handle <= FILTER_MACVTAPS)
 		return (enum filter_role)handle;
 	return FILTER_FOREIGN;
 }

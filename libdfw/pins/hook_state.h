@@ -90,7 +90,8 @@ enum filter_role {
 	FILTER_ENTER,
 	FILTER_SHORTCUT,
 	FILTER_LEAVE,
-	FILTER_HOST, /* the datapath of the vport that protects the host on all devices */
+	FILTER_HOST,	 /* the datapath of the vport that protects the host on all devices */
+	FILTER_MACVTAPS, /* on a lower device: blocks its unfiltered macvtaps */
 };
 
 struct tc_filter {

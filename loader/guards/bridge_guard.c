@@ -144,10 +144,11 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 	scan->group = guard->group;
 	scan->vports = guard->vports;
 	scan->guards = wanted_guards(&guard->instance->config, guarded);
+	device_places_add_guards(&guard->places, scan->guards);
 	scan->all_bridges = guard->no_bridge_names || !names_all_bridges(scan->guards);
 	scan->leaving = guard->leaving;
 	scan->named = &guard->named;
-	if (!named_guard_is_empty(scan->named))
+	if (guard_scan_has_guards(scan) || guard->places.list.nr)
 		list_guests(guard, &scan->guests);
 	if (guard_scan_has_guards(scan))
 		r = link_table_read(&scan->table);
@@ -156,6 +157,35 @@ static int scan_guards(struct bridge_guard *guard, const json_t *guarded, struct
 	add_switches(guard, guard->instance->name, &scan->table, scan->guards);
 	guard_scan_run(scan, guard->switches, guard->nr_switches);
 	return 0;
+}
+
+static bool has_unplaced_port(const struct bridge_guard *guard)
+{
+	const struct guard_scan *scan = &guard->scan;
+	struct string_set on_ovn = device_places_on_ovn(&guard->places);
+	bool any = false;
+
+	for (size_t i = 0; i < scan->table.nr && !any; i++)
+		any = guard_scan_is_unplaced(scan, i) &&
+		      !dict_has(&on_ovn, scan->table.links[i].name);
+	dict_clear(&on_ovn);
+	return any;
+}
+
+/* Scans the devices, and brings the places of the vports' devices up to date. */
+static int scan_with_places(struct bridge_guard *guard)
+{
+	struct guard_scan *scan = &guard->scan;
+	int r = scan_guards(guard, guard->guarded, scan);
+
+	if (r < 0 || guard->is_offline)
+		return r;
+	if (device_places_follow(&guard->places, scan, guard->switches, guard->nr_switches))
+		r = scan_guards(guard, guard->guarded, scan);
+	/* Only Open vSwitch itself knows the bridge of a port. */
+	if (r == 0 && has_unplaced_port(guard))
+		add_switches(guard, guard->instance->name, &scan->table, NULL);
+	return r;
 }
 
 /* ---- Open vSwitch ---------------------------------------------------------------------------- */
@@ -554,7 +584,7 @@ static int update_guards(struct bridge_guard *guard)
 	int r, one;
 
 	drop_switches(guard);
-	r = scan_guards(guard, guard->guarded, &guard->scan);
+	r = scan_with_places(guard);
 	guard->failed = r < 0;
 	if (r < 0)
 		return r;
@@ -581,17 +611,13 @@ static int update_guards(struct bridge_guard *guard)
 	one = finish_group(guard, loaded);
 	if (r >= 0)
 		r = one;
-	guard->failed = r < 0;
+	/* These fail no command for another guard. `status` reports them. */
+	one = macvtap_guard_update(&guard->macvtaps, &guard->places, &guard->scan,
+				   guard->instance->run_dir);
+	if (one == 0)
+		one = device_places_save(&guard->places, guard->instance);
+	guard->failed = r < 0 || one < 0;
 	return r;
-}
-
-void bridge_guard_save(struct bridge_guard *guard)
-{
-	if (renew_named(guard) || (guard->naming.is_due && guard_scan_has_guards(&guard->scan)))
-		update_guards(guard);
-	guard->host.refresh_ns = 0;
-	if (host_has_vport(guard->vports) && host_tables_outdated(&guard->host))
-		update_host_tables(guard);
 }
 
 void bridge_guard_follow_names(struct bridge_guard *guard)
@@ -621,6 +647,7 @@ void bridge_guard_attached(const struct bridge_guard *guard, const struct link_e
 {
 	const bool only_names = guard->scan.guards && !json_object_size(guard->scan.guards);
 
+	macvtap_guard_admit(&guard->macvtaps, link);
 	/* After a failure the next scan moves it. */
 	if (only_names && !link->group && named_guard_covers(&guard->named, link))
 		links_set_group(link->ifindex, guard->scan.group);
@@ -711,6 +738,17 @@ static int settle_guards(struct bridge_guard *guard, uint64_t timeout_ns)
 	return r;
 }
 
+void bridge_guard_save(struct bridge_guard *guard)
+{
+	if (renew_named(guard) || (guard->naming.is_due && guard_scan_has_guards(&guard->scan)))
+		update_guards(guard);
+	if (guard->nr_switches)
+		settle_guards(guard, LOOK_NS);
+	guard->host.refresh_ns = 0;
+	if (host_has_vport(guard->vports) && host_tables_outdated(&guard->host))
+		update_host_tables(guard);
+}
+
 void bridge_guard_configure(struct bridge_guard *guard)
 {
 	settle_guards(guard, LOOK_NS);
@@ -771,13 +809,16 @@ static int add_all_switches(struct bridge_guard *guard, const char *instance)
 	return r;
 }
 
-/* Returns 1 if a guarded bridge of Open vSwitch has no rules, else 0, or a negative errno. */
+/* Returns 1 if a guarded bridge of Open vSwitch or a lower device has no rules, else 0, or a
+ * negative errno. */
 static int bridge_guard_lacks_rules(struct bridge_guard *guard)
 {
 	int r = scan_with_switches(guard, guard->guarded, &guard->scan);
 
 	for (size_t i = 0; i < guard->nr_switches && r == 0; i++)
 		r = !guard->switches[i]->ports.drops;
+	if (r == 0)
+		return macvtap_guard_is_missing(&guard->places);
 	return r;
 }
 
@@ -789,6 +830,8 @@ static int bridge_guard_restore(struct bridge_guard *guard)
 		if (!guard->switches[i]->ports.drops)
 			r = fail(-EIO, "Open vSwitch has not taken the guard of %s",
 				 guard->switches[i]->name);
+	if (r == 0 && guard->macvtaps.fault[0])
+		return -EIO;
 	return r;
 }
 
@@ -798,6 +841,8 @@ int bridge_guard_open(struct bridge_guard *guard)
 
 	if (r < 0)
 		return r;
+	device_places_load(&guard->places, guard->instance);
+	macvtap_guard_inherit(&guard->macvtaps, &guard->places);
 	r = add_all_switches(guard, guard->instance->name);
 	if (r < 0)
 		log_errno(r, "cannot list the bridges of Open vSwitch");
@@ -812,6 +857,8 @@ void bridge_guard_close(struct bridge_guard *guard)
 	json_decref(TAKE_PTR(guard->published_drops));
 	guard_scan_free(&guard->scan);
 	named_guard_free(&guard->named);
+	device_places_free(&guard->places);
+	macvtap_guard_close(&guard->macvtaps);
 	for (size_t i = 0; i < GUARD_TABLES; i++)
 		free(TAKE_PTR(guard->tables[i].text));
 	free(TAKE_PTR(guard->boot_text));
@@ -831,6 +878,8 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 		r = delete_guard_table(&guard_tables[i], instance, run_dir);
 	if (r == 0)
 		r = guard_group_dissolve(instance);
+	if (r == 0)
+		r = macvtap_guard_end(run_dir);
 	if (r == 0)
 		r = add_all_switches(&none, instance);
 	while (r == 0 && await_switch(&none, until_ns))
@@ -937,8 +986,10 @@ static const char *uncovered_port_fault(const struct guard_scan *scan, struct ar
 {
 	for (size_t i = 0; scan->devices && i < scan->table.nr; i++) {
 		const struct link_event *link = &scan->table.links[i];
+		const char *bridge = scan->devices[i].ovs;
+		const bool is_covered = bridge && !guard_place(guard_of_ovs(scan->guards, bridge));
 
-		if (link->on == LINK_ON_OVS && link->guest && !scan->devices[i].ovs &&
+		if (link->on == LINK_ON_OVS && link->guest && !is_covered &&
 		    device_name_matches(ports->ports, link->name))
 			return arena_printf(
 				arena,
@@ -977,33 +1028,26 @@ static struct guard_status describe_port_guard(const struct bridge_guard *guard,
 	return status;
 }
 
+static void add_named_fault(struct arena *arena, struct guard_status_list *list,
+			    enum guard_kind kind, const char *fault)
+{
+	if (fault)
+		*list_push(arena, list) = (struct guard_status){
+			.name = "vports", .kind = kind, .exists = true, .fault = fault};
+}
+
 /* Adds the faults of the guard of named devices, which is not listed otherwise. */
 static void add_named_faults(const struct bridge_guard *guard, struct arena *arena,
 			     struct guard_status_list *list)
 {
-	const struct guard_scan *scan = &guard->scan;
-	struct guard_status status = {.name = "vports", .kind = GUARD_OF_BRIDGE, .exists = true};
-
+	if (guard->macvtaps.fault[0])
+		add_named_fault(
+			arena, list, GUARD_OF_BRIDGE,
+			arena_printf(arena, "macvtaps are not guarded: %s", guard->macvtaps.fault));
 	if (named_guard_is_empty(&guard->named))
 		return;
-	for (size_t i = 0; scan->devices && i < scan->table.nr; i++) {
-		const struct link_event *link = &scan->table.links[i];
-
-		if (link->on != LINK_ON_OVS || scan->devices[i].ovs || !scan->devices[i].filtered ||
-		    !named_guard_covers(&guard->named, link))
-			continue;
-		status.kind = GUARD_OF_OVS;
-		status.fault = arena_printf(arena,
-					    "%s is on Open vSwitch, where its VM would restart "
-					    "unfiltered while dfwd is stopped: run `dfwctl bridge "
-					    "guard` for that bridge",
-					    link->name);
-		break;
-	}
 	if (!tables_active(guard, GUARD_OF_BRIDGE) || !tables_active(guard, GUARD_OF_ROUTED))
-		status.fault = LACKS_RULES;
-	if (status.fault)
-		*list_push(arena, list) = status;
+		add_named_fault(arena, list, GUARD_OF_BRIDGE, LACKS_RULES);
 }
 
 struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct arena *arena)
@@ -1020,6 +1064,9 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 			record_decode(string_list, trusted, arena, &ports.trust);
 			*list_push(arena, &list) =
 				describe_port_guard(guard, arena, platform, &ports);
+		} else if (guard_place(key)) {
+			add_named_fault(arena, &list, GUARD_OF_OVS,
+					switch_fault(guard, arena, guard_place(key)));
 		} else {
 			*list_push(arena, &list) = describe_guard(guard, arena, key);
 		}
@@ -1288,10 +1335,11 @@ static void stand_ins_free(struct stand_ins *all)
 /* Adds a placeholder vport for a filtered device. If memory runs out, the device stays blocked. */
 static void stand_in_vport(const struct link_event *link, void *data)
 {
+	const enum hook_layout layout = link->reversed ? HOOKS_REVERSED : HOOKS_VPORT;
 	struct stand_ins *all = data;
 	struct vport *vport;
 
-	if (hook_check(&all->probe, link->ifindex, HOOKS_VPORT) != HOOK_OK ||
+	if (hook_check(&all->probe, link->ifindex, layout) != HOOK_OK ||
 	    ARRAY_GROW(&all->vports.list, all->vports.nr, &all->capacity, 64) < 0 ||
 	    !(vport = calloc(1, sizeof(*vport))))
 		return;
@@ -1334,6 +1382,7 @@ int guard_once(const struct instance *instance)
 		r = find_stand_ins(instance, db, &all);
 	if (r == 0)
 		r = store_get_guards(db, &guard.guarded);
+	device_places_load(&guard.places, instance);
 	for (int i = 0; r == 0 && lock < 0; i++) {
 		r = bridge_guard_lacks_rules(&guard);
 		if (r <= 0)

@@ -3,13 +3,14 @@
 #define DFW_LOADER_BRIDGE_GUARD_H
 
 #include "loader/guards/guard_tables.h"
+#include "loader/guards/macvtap_guard.h"
 #include "loader/host/host_tables.h"
 #include "loader/state/instance.h"
 
 /* A guard blocks each device that no vport filters and that is not trusted, even while dfwd is
  * dead. It covers the ports of a Linux bridge or of Open vSwitch, or routed devices by their names.
  * A device that a guard lets pass is called open. The devices that vports name have a guard without
- * any command, see named_guard.h.
+ * any command, see named_guard.h and device_places.h.
  *
  * guard_scan.h decides which devices are open, guard_group.h puts them into a device group, and
  * guard_tables.h writes the rules for nftables. A new device is in no such group, so it is blocked
@@ -27,6 +28,8 @@ struct bridge_guard {
 	 * "routed:tap*": []}. */
 	json_t *guarded;
 	struct named_guard named;
+	struct device_places places;
+	struct macvtap_guard macvtaps;
 	struct {
 		uint64_t changes;   /* of the vports, plus 1, when `named` was made */
 		bool is_due;	    /* devices have changed since */
@@ -126,8 +129,8 @@ int unguarded_devices(struct bridge_guard *guard, struct arena *arena,
  * Updates the guard first, so that a guarded bridge blocks the device. */
 bool device_is_open(struct bridge_guard *guard, const char *device);
 
-/* `dfwd --guard`: gives the guarded bridges of Open vSwitch their rules while no dfwd does. Devices
- * that the kernel still filters stay open. Returns 0 or a negative errno, logged. */
+/* `dfwd --guard`: gives the guarded bridges of Open vSwitch and the lower devices of macvtaps their
+ * rules while no dfwd does. Devices that the kernel still filters stay open. Returns 0 or a negative errno, logged. */
 int guard_once(const struct instance *instance);
 
 #endif

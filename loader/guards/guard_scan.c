@@ -11,6 +11,13 @@
 
 /* ---- Names ----------------------------------------------------------------------------------- */
 
+const char *guard_place(const char *key)
+{
+	if (strncmp(key, PLACE_GUARD_KEY, strlen(PLACE_GUARD_KEY)) != 0)
+		return NULL;
+	return key + strlen(PLACE_GUARD_KEY);
+}
+
 const char *guard_subject(const char *key, bool routed)
 {
 	const size_t length = strlen(CONFIG_ROUTED);
@@ -20,7 +27,7 @@ const char *guard_subject(const char *key, bool routed)
 			return NULL;
 		return key + length;
 	}
-	if (routed || strncmp(key, PORT_GUARD_KEY, strlen(PORT_GUARD_KEY)) == 0)
+	if (routed || guard_place(key) || strncmp(key, PORT_GUARD_KEY, strlen(PORT_GUARD_KEY)) == 0)
 		return NULL;
 	return key;
 }
@@ -54,7 +61,7 @@ const char *guard_of_ovs(const json_t *guards, const char *name)
 	if (key)
 		return key;
 	json_object_foreach ((json_t *)guards, key, trusted)
-		if (port_guard_names_bridge(key, name))
+		if (port_guard_names_bridge(key, name) || streq(guard_place(key), name))
 			return key;
 	return NULL;
 }
@@ -124,17 +131,24 @@ static bool link_is(const struct link_event *link, const char *kind)
 	return strcmp(link->kind, kind) == 0;
 }
 
-static const char *ovs_of_port(const struct guard_scan *scan, struct ovs *const *switches,
-			       size_t nr, const struct link_event *link)
+const char *guard_scan_switch_of(struct ovs *const *switches, size_t nr,
+				 const struct link_event *link)
 {
 	if (link->on != LINK_ON_OVS && !link_is(link, "openvswitch"))
 		return NULL;
 	for (size_t i = 0; i < nr; i++)
 		for (size_t k = 0; k < switches[i]->ports.nr; k++)
-			if (strcmp(switches[i]->ports.items[k].name, link->name) == 0 &&
-			    guard_of_ovs(scan->guards, switches[i]->name))
+			if (strcmp(switches[i]->ports.items[k].name, link->name) == 0)
 				return switches[i]->name;
 	return NULL;
+}
+
+static const char *ovs_of_port(const struct guard_scan *scan, struct ovs *const *switches,
+			       size_t nr, const struct link_event *link)
+{
+	const char *bridge = guard_scan_switch_of(switches, nr, link);
+
+	return bridge && guard_of_ovs(scan->guards, bridge) ? bridge : NULL;
 }
 
 /* Whether the device's frames go to the host's IP stack instead of a switch. */
@@ -315,8 +329,11 @@ static void judge_by_name(const struct guard_scan *scan, const struct link_event
 {
 	struct scanned_device *device = scanned(scan, link);
 	const bool passes_nftables = is_routed(link) || link->on == LINK_ON_BRIDGE;
+	const bool is_on_guarded_ovs = link->on == LINK_ON_OVS && device->ovs;
 
-	if (device->kind || !passes_nftables || !named_guard_covers(scan->named, link))
+	if (device->kind)
+		return;
+	if (!is_on_guarded_ovs && !(passes_nftables && named_guard_covers(scan->named, link)))
 		return;
 	device->kind = guard_kind_for(link);
 	device->open = device->filtered || device->trusted || link->ifindex == scan->leaving ||
@@ -403,6 +420,12 @@ void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t
 		judge_by_port_guards(scan, &port_guards, &links[i]);
 	for (size_t i = 0; scan->named && i < scan->table.nr; i++)
 		judge_by_name(scan, &links[i]);
+}
+
+bool guard_scan_is_unplaced(const struct guard_scan *scan, size_t i)
+{
+	return scan->table.links[i].on == LINK_ON_OVS && scan->devices[i].filtered &&
+	       !scan->devices[i].ovs;
 }
 
 bool guard_scan_has_guards(const struct guard_scan *scan)

@@ -13,6 +13,10 @@
  * The scan decides for each device whether a guard covers it, and whether it is open, that is, may
  * pass traffic. See bridge_guard.h. */
 
+/* With the name of a bridge of Open vSwitch: the key of the guard that device_places.h gives it.
+ * Like a follower's, it blocks each new port only until dfwd has seen it. */
+#define PLACE_GUARD_KEY "vports:"
+
 struct scanned_device {
 	enum guard_kind kind; /* the kind of its guard */
 	/* The name by which a guard covers the device: that of the outermost guarded switch that it
@@ -32,7 +36,7 @@ struct guard_scan {
 	 * the reference. */
 	json_t *guards;
 	const struct named_guard *named; /* NULL: the scan leaves it out */
-	struct guest_devices guests;	 /* the devices that `named` blocks; the scan owns them */
+	struct guest_devices guests;	 /* the devices that vports name; the scan owns them */
 	bool all_bridges;		 /* nftables cannot tell the guarded bridges from others */
 	uint32_t group;			 /* the device group of open devices, see guard_group.h */
 	uint32_t leaving;		 /* a device that is about to lose its vport, or 0 */
@@ -52,13 +56,20 @@ void guard_scan_run(struct guard_scan *scan, struct ovs *const *switches, size_t
 
 /* Whether there is a guard of any kind. */
 bool guard_scan_has_guards(const struct guard_scan *scan);
+/* Whether a vport filters device i, a port of Open vSwitch, and its bridge has no guard. */
+bool guard_scan_is_unplaced(const struct guard_scan *scan, size_t i);
 /* The result for a device; NULL: the scan has not seen it. */
 const struct scanned_device *guard_scan_find(const struct guard_scan *scan, uint32_t ifindex);
 /* Whether the guard `key` covers the switch or routed device `name`. The only wildcard is a
  * trailing asterisk, as in nftables. */
 bool guard_covers(const char *key, bool routed, const char *name);
-/* Like guard_covering() for a bridge of Open vSwitch, but followers' guards count, too. */
+/* Like guard_covering() for a bridge of Open vSwitch, but all kinds of guards count. */
 const char *guard_of_ovs(const json_t *guards, const char *name);
+/* Returns the name of the bridge of Open vSwitch that has this port, or NULL. */
+const char *guard_scan_switch_of(struct ovs *const *switches, size_t nr,
+				 const struct link_event *link);
+/* Returns the bridge in a key with PLACE_GUARD_KEY, or NULL for any other key. */
+const char *guard_place(const char *key);
 /* Returns the name or pattern in a key of `guards`, or NULL if its kind does not match `routed`. */
 const char *guard_subject(const char *key, bool routed);
 /* Records why a guard is ineffective or harmful, unless a reason is recorded already. */

@@ -599,7 +599,8 @@ static int attach_filters(const struct hooks *hooks, uint32_t ifindex,
 static int clsact_end(const char *run_dir, uint32_t ifindex, enum filter_role role)
 {
 	const uint32_t veth = ifindex | DFW_REDIRECT_VETH_INDEX;
-	const bool last = role == FILTER_MAIN || role == FILTER_BLOCKER || role == FILTER_HOST;
+	const bool last = role == FILTER_MAIN || role == FILTER_BLOCKER || role == FILTER_HOST ||
+			  role == FILTER_MACVTAPS;
 	int r = remove_filter_pair(ifindex, role);
 
 	if (r == 0 && last)
@@ -1025,6 +1026,22 @@ int hooks_block_end(const char *run_dir, const char *folder, const struct hook_s
 	if (r < 0)
 		return r;
 	return clsact_end(run_dir, ifindex, FILTER_BLOCKER);
+}
+
+int hooks_guard_macvtaps(const char *run_dir, uint32_t lower, const int programs[HOOK_SIDES])
+{
+	int r = clsact_make(&(struct hooks){.run_dir = run_dir}, lower);
+
+	if (r == -EEXIST)
+		return QDISC_TAKEN;
+	for (int egress = 0; egress < HOOK_SIDES && r == 0; egress++)
+		r = tc_filter_set(lower, egress, FILTER_MACVTAPS, programs[egress]);
+	return r;
+}
+
+int hooks_guard_macvtaps_end(const char *run_dir, uint32_t lower)
+{
+	return clsact_end(run_dir, lower, FILTER_MACVTAPS);
 }
 
 /* ---- After a daemon that is dead ------------------------------------------------------------- */

@@ -137,6 +137,10 @@ int hooks_block(const struct hooks *hooks, const char *folder, const struct hook
 int hooks_block_end(const char *run_dir, const char *folder, const struct hook_side *sides,
 		    uint32_t ifindex);
 
+/* Set and remove the filters of loader/guards/macvtap_guard.h, for the ingress and the egress. */
+int hooks_guard_macvtaps(const char *run_dir, uint32_t lower, const int programs[HOOK_SIDES]);
+int hooks_guard_macvtaps_end(const char *run_dir, uint32_t lower);
+
 /* Clean up after a dead daemon of any version: detach the links pinned in `folder` (an absolute
  * path), and remove our filters from a device. Errors are logged. */
 int hooks_end_links(const char *folder, const struct hook_side *sides);

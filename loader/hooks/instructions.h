@@ -11,6 +11,13 @@
 /* Macros for assembling tc programs of a few BPF instructions, which need no object file. */
 
 #define INSN_SET(to, value) {BPF_ALU64 | BPF_MOV | BPF_K, .dst_reg = (to), .imm = (int)(value)}
+#define INSN_COPY(to, from) {BPF_ALU64 | BPF_MOV | BPF_X, .dst_reg = (to), .src_reg = (from)}
+/* Points a register at a place on the stack. It takes two instructions. */
+#define INSN_SET_STACK(to, offset)                                            \
+	INSN_COPY(to, BPF_REG_10),                                            \
+	{                                                                     \
+		BPF_ALU64 | BPF_ADD | BPF_K, .dst_reg = (to), .imm = (offset) \
+	}
 /* Loads a map (BPF_PSEUDO_MAP_FD), or the address of its first value (BPF_PSEUDO_MAP_VALUE), into a
  * register. It takes two instructions. */
 #define INSN_SET_MAP(to, kind, fd)                                          \

@@ -316,6 +316,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->guards)
 		if (one->fault)
 			add_problem(about(at, one->name), PROBLEM_GUARD, "%s", one->fault);
+	list_for_each (one, &dfwd->guard_gaps)
+		add_problem(about(at, one->key), PROBLEM_GUARD_GAP, "%s", one->value);
 	if (dfwd->node_open)
 		add_problem(at, PROBLEM_NODE_OPEN,
 			    "the firewall is enabled in Proxmox VE, but neither pve-firewall nor "

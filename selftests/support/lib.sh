@@ -214,7 +214,7 @@ trap 'exit 143' TERM HUP
 macvtap_node() {
     local path=/dev/dfw-$ID-$1 number
     number=$(in_host sh -c "cat /sys/class/net/$1/macvtap/*/dev") &&
-        mknod -m 600 "$path" c "${number%:*}" "${number#*:}" && echo "$path"
+        rm -f "$path" && mknod -m 600 "$path" c "${number%:*}" "${number#*:}" && echo "$path"
 }
 
 # not command...: the command says no. A command that cannot run or that crashes says nothing, and

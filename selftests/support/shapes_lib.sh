@@ -138,9 +138,13 @@ relay() {
 cable_tap() { relay "$1" "tap$1" && h link set "tap$1" address "fe${VM_MAC[$1]#??}"; }
 cable_macvtap() {
     local node
+    # The relay of a deleted macvtap still has the VM's end.
+    if [[ ${RELAYS[$1]-} ]] && is_child "${RELAYS[$1]}"; then
+        { kill -9 "${RELAYS[$1]}" && wait "${RELAYS[$1]}"; } 2>/dev/null
+    fi
     h link add "tap$1" link up0 address "${VM_MAC[$1]}" type macvtap mode bridge &&
         h link set "tap$1" allmulticast on &&
-        node=$(macvtap_node "tap$1") && relay "$1" "$node"
+        node=$(macvtap_node "tap$1") && relay "$1" "$node" && RELAYS[$1]=$LAST
 }
 
 # The wire's addresses move to another of its devices.
@@ -398,12 +402,14 @@ on_ovs() { vsctl --if-exists del-port "tap$1" -- add-port ovs0 "tap$1" && vm_add
 ovs_guards() {
     [[ $(in_host "$OVS/ovs-ofctl" dump-flows ovs0) == *priority=65534* ]] || because "no rule"
 }
+ovs_forgets() {
+    in_host "$OVS/ovs-ofctl" del-flows ovs0 cookie=0xdf00000000000000/0xff00000000000000
+}
 also_ovs() {
     kill -9 "$VSWITCHD" && wait "$VSWITCHD" 2>/dev/null
     until_true 30 status_has '.guards[0].fault | test("does not answer")' || return 1
     without_dfwd vswitchd_anew && until_true 60 ovs_guards && filters && dfwd_end KILL &&
-        in_host "$OVS/ovs-ofctl" del-flows ovs0 cookie=0xdf00000000000000/0xff00000000000000 &&
-        not ovs_guards && nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &&
+        ovs_forgets && not ovs_guards && nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &&
         comes_again && start_slowly
 }
 # A port that dfwd has seen stays blocked although the switch has lost its rules.
@@ -424,6 +430,8 @@ shape_ovs_user() { PLUG=in_user_space && ovs_up netdev && in_wire ethtool -K w0 
 in_user_space() { on_ovs "$1" && in_vm "$1" ethtool -K eth0 tx off >/dev/null; }
 
 shape_macvtap() { CABLE=macvtap PLUG=vm_addresses GUARD=(bridge guard up0) && h link del br0; }
+macvtap_guards() { [[ $(in_host tc filter show dev up0 egress) == *dfw_macvtaps* ]]; }
+macvtap_forgets() { in_host tc qdisc del dev up0 clsact; }
 
 shape_firewall() {
     call_netfilter && in_host nft "table inet host { chain forward {
@@ -583,6 +591,18 @@ check_guard() {
         status_has ".guard_drops.$kind >= 10"
 }
 
+# The guard that needs no command, where nftables cannot give it.
+check_named() {
+    third open && fix_neighbours && vport_add 3 && third filtered &&
+        until_true 30 status_has 'any(.problems[]; .name == "guard-gap")' &&
+        until_true 30 grep -qs vm3 "$STATE/device-places.json" && until_true 30 "$1_guards" &&
+        dfwd_end KILL && comes_again && "$1_forgets" && third open &&
+        nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard && comes_again &&
+        start_slowly && until_true 30 third filtered &&
+        h link del tap3 && card 3 && until_true 30 third filtered &&
+        did vport del vm3 && until_true 30 third open
+}
+
 check_uplink() { did uplink add "$UPLINK" && filters; }
 
 check_opened() { did "${GUARD[0]}" open "${GUARD[2]}" && third open && names '[["tap3", false]]'; }
@@ -633,6 +653,8 @@ check_shape() {
         it "$title: allowed packets pass; denied and forged ones stop" check_verdicts
         it "$title: the status is true" check_status
     fi
+    [[ $(type -t "${name}_forgets") != function ]] ||
+        it "$title: a VM that restarts without dfwd is blocked, also at boot" check_named "$name"
     if [[ $guard == no ]]; then
         it "$title: a guard is refused" check_no_guard
     else
