@@ -38,8 +38,8 @@ struct dfw_steering {
 };
 DFW_ASSERT_SIZE(struct dfw_steering, 24);
 
-/* The value of the map `steered_rules`, by rule id. New clauses wait here for their revision, so that
- * they take effect by the same write as the rest of their policy. */
+/* The value of the map `steered_rules`, by rule id. New clauses wait here for their revision, so
+ * that they take effect by the same write as the rest of their policy. */
 struct dfw_steered_rule {
 	struct dfw_steering present;
 	struct dfw_steering next;

@@ -130,7 +130,8 @@ int unguarded_devices(struct bridge_guard *guard, struct arena *arena,
 bool device_is_open(struct bridge_guard *guard, const char *device);
 
 /* `dfwd --guard`: gives the guarded bridges of Open vSwitch and the lower devices of macvtaps their
- * rules while no dfwd does. Devices that the kernel still filters stay open. Returns 0 or a negative errno, logged. */
+ * rules while no dfwd does. Devices that the kernel still filters stay open. Returns 0 or a
+ * negative errno, logged. */
 int guard_once(const struct instance *instance);
 
 #endif

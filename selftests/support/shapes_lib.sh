@@ -409,7 +409,8 @@ also_ovs() {
     kill -9 "$VSWITCHD" && wait "$VSWITCHD" 2>/dev/null
     until_true 30 status_has '.guards[0].fault | test("does not answer")' || return 1
     without_dfwd vswitchd_anew && until_true 60 ovs_guards && filters && dfwd_end KILL &&
-        ovs_forgets && not ovs_guards && nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &&
+        ovs_forgets && not ovs_guards &&
+        nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &&
         comes_again && start_slowly
 }
 # A port that dfwd has seen stays blocked although the switch has lost its rules.
