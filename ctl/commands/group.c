@@ -260,7 +260,7 @@ static const char *members_name(const struct invocation *call, struct arena *are
 static enum exit_status send_sorted_members(const struct invocation *call,
 					    const struct prefix_list *list)
 {
-	const char *time = given_value(call, "--for");
+	const char *time = given_value(call, "--for"), *base = given_value(call, "--base");
 	_cleanup_arena_ struct arena arena = {};
 	struct group_add_arguments arguments = {
 		.common.change.name = members_name(call, &arena),
@@ -275,6 +275,8 @@ static enum exit_status send_sorted_members(const struct invocation *call,
 
 	if (time)
 		arguments.common.change.seconds = duration_value_ms(time) / 1000;
+	if (base)
+		arguments.common.change.base_s = SOME_I64(duration_value_ms(base) / 1000);
 	return run_operation(call, operation_encode_arguments(&operation_group_add, &arguments),
 			     print_members_changed_stub);
 }
@@ -399,25 +401,28 @@ static enum exit_status run_group_change(const struct invocation *call)
 		"--file", \
 		"read the addresses from a file of text, CSV or JSON; - is the standard input")
 
-#define MEMBER_OPTIONS                                                                            \
-	MEMBER_FILE, LIST_OPTIONS,                                                                \
-		{.name = "--except",                                                              \
-		 .argument = "ADDRESS",                                                           \
-		 .help = "leave this address, prefix or range out of those given",                \
-		 .check = check_addresses,                                                        \
-		 .repeats = true},                                                                \
-		{.name = "--dry-run", .help = "check and count, but change nothing"},             \
-		{.name = "--follow",                                                              \
-		 .help = "read the standard input until it ends, and apply lines as they "        \
-			 "come"},                                                                 \
-		{.name = "--network",                                                             \
-		 .argument = "NAME",                                                              \
-		 .help = "only in the address space of this network; otherwise in all",           \
-		 .check = check_network_name},                                                    \
-		HOST_OPTION,                                                                      \
-	{                                                                                         \
-		.name = "--everywhere", .help = "on all hosts (the default on an operator host)", \
-		.rare = true                                                                      \
+#define MEMBER_OPTIONS                                                                             \
+	MEMBER_FILE, LIST_OPTIONS,                                                                 \
+		{.name = "--except",                                                               \
+		 .argument = "ADDRESS",                                                            \
+		 .help = "leave this address, prefix or range out of those given",                 \
+		 .check = check_addresses,                                                         \
+		 .repeats = true},                                                                 \
+		{.name = "--dry-run", .help = "check and count, but change nothing"},              \
+		DURATION_OPTION("--base", "DURATION",                                              \
+				"change nothing if an address would lose time, and has more left " \
+				"than this, as last seen; 0: it was not listed"),                  \
+		{.name = "--follow",                                                               \
+		 .help = "read the standard input until it ends, and apply lines as they "         \
+			 "come"},                                                                  \
+		{.name = "--network",                                                              \
+		 .argument = "NAME",                                                               \
+		 .help = "only in the address space of this network; otherwise in all",            \
+		 .check = check_network_name},                                                     \
+		HOST_OPTION,                                                                       \
+	{                                                                                          \
+		.name = "--everywhere", .help = "on all hosts (the default on an operator host)",  \
+		.rare = true                                                                       \
 	}
 
 static const struct option_spec group_options[] = {MEMBER_OPTIONS,

@@ -52,6 +52,16 @@ static void push_planned(struct prefix_list *list, const struct group_prefix *pr
 		out_of_memory();
 }
 
+static void note_cut(struct group_plan *plan, const struct group_prefix *member)
+{
+	const uint32_t until = member->until ? member->until : UINT32_MAX;
+
+	if (until <= plan->longest_cut.until)
+		return;
+	plan->longest_cut = *member;
+	plan->longest_cut.until = until;
+}
+
 static void resolve_addition(struct group_plan *plan, const struct planned_addition *addition,
 			     const struct packed_list *members)
 {
@@ -65,6 +75,8 @@ static void resolve_addition(struct group_plan *plan, const struct planned_addit
 				push_planned(&plan->joining, prefix);
 		} else if (replaces_expiry(member->until, prefix->until, addition->keeps)) {
 			push_planned(&plan->renewed, prefix);
+			if (prefix->until && prefix->until < member->until)
+				note_cut(plan, member);
 		} else if (prefix->until && !member->until) {
 			plan->permanent++;
 		}
@@ -81,10 +93,12 @@ static void resolve_removals(struct group_plan *plan, const struct packed_list *
 	list_for_each (prefix, &plan->removed) {
 		const struct group_prefix *member = packed_find(&cursor, prefix);
 
-		if (member)
+		if (member) {
 			push_planned(&plan->leaving, member);
-		else
+			note_cut(plan, member);
+		} else {
 			push_planned(&plan->absent, prefix);
+		}
 	}
 	if (!plan->if_present)
 		return;

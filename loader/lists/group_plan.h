@@ -27,6 +27,9 @@ struct group_plan {
 	struct prefix_list leaving; /* with their expiry, in case the removal must be undone */
 	struct prefix_list absent;  /* the rest of `removed` */
 	size_t permanent; /* members that stay permanent, although the update has an expiry */
+	/* Of the members that leave or get an earlier expiry, the one that would stay longest. Its
+	 * `until` is UINT32_MAX if it is permanent, and 0 if there is none. */
+	struct group_prefix longest_cut;
 
 	struct list_intake *intake; /* it has prepared the result; NULL: there is none */
 };

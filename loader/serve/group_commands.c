@@ -16,6 +16,7 @@
 
 #define LONG_UPDATE	    2000 /* prefixes; a longer update is prepared in a helper thread */
 #define PACKED_PREFIX_BYTES 3	 /* about the size of a prefix in a packed list */
+#define EXPIRY_SKEW_S	    5	 /* by so much the hosts may differ about a member's expiry */
 
 /* Whether the list must not cover a vport. Nobody reviews a feed, and a rule may deny its group. */
 static bool must_spare_vports(const char *name)
@@ -144,6 +145,22 @@ static size_t count_members(const struct group_members *members, struct arena *a
 	return group_members_of(members, single)->nr + group_members_of(members, loaded)->nr;
 }
 
+/* A colleague may have added or prolonged a member since the caller has seen the group. */
+static int check_base(const struct group_plan *plan, struct optional_i64 seen_s)
+{
+	const struct group_prefix *member = &plan->longest_cut;
+	char text[PREFIX_TEXT_LEN];
+
+	if (!seen_s.set || !member->until ||
+	    member->until - plan->now - EXPIRY_SKEW_S <= seen_s.value)
+		return 0;
+	return with_code(CODED(PRECONDITION, .detail = "a member has changed meanwhile"),
+			 fail(-ECANCELED,
+			      "somebody has listed %s for a longer time in the meantime; nothing "
+			      "was changed",
+			      prefix_format(&member->address, member->bits, text)));
+}
+
 /* Applies the update of a command, which adds, removes, or does both to replace a list. */
 static int apply_requested(struct dfwd *d, struct arena *arena,
 			   const struct host_members_arguments *arguments,
@@ -153,6 +170,8 @@ static int apply_requested(struct dfwd *d, struct arena *arena,
 	int r = groups_plan(&d->realised, update, arguments->if_present, d->policy_queue.intake,
 			    &plan);
 
+	if (r == 0)
+		r = check_base(&plan, arguments->change.base_s);
 	if (r < 0)
 		return r;
 	if (!plan.adds && !plan.removed.nr && !arguments->if_present)

@@ -19,7 +19,7 @@ static int plan_change(struct vm_edit *edit, const struct vm_set_arguments *comm
 	int r;
 
 	if (change->confirms)
-		return vm_edit_plan_confirm(edit, string_or(change->name, ""), change->nic);
+		return vm_edit_plan_confirm(edit, change);
 	/* Even a change that sets nothing, or only single values, names a VM. */
 	if (!vm_request_is_for_vm(request))
 		json_object_set_new(request, "tag_changes", json_object());

@@ -393,7 +393,8 @@ static int confirm_vport(const struct dfwd_request *request, struct arena *arena
 			 struct vport_confirmation *result)
 {
 	_cleanup_vm_edit_ struct vm_edit edit = vm_edit_begin(&request->d->editor, arena);
-	int r = vm_edit_plan_confirm(&edit, arguments->name, arguments->nic);
+	const struct vm_change change = {.name = arguments->name, .nic = arguments->nic};
+	int r = vm_edit_plan_confirm(&edit, &change);
 
 	if (r == 0)
 		r = vm_edit_check(&edit, (struct force){.checks = CHECK_LOCKOUT});
@@ -416,11 +417,12 @@ static int list_monitored(const struct dfwd_request *request, struct arena *aren
 
 		if (vport->config.flags & DFW_VPORT_MONITOR && !vport->spec->arriving &&
 		    (left_s || !query->unconfirmed))
-			*list_push(arena, result) =
-				(struct monitored_vport){.vport = vport->spec->name,
-							 .vm = vport->spec->vm,
-							 .vm_id = vport->spec->vm_id,
-							 .confirm_left_s = left_s};
+			*list_push(arena, result) = (struct monitored_vport){
+				.vport = vport->spec->name,
+				.vm = vport->spec->vm,
+				.vm_id = vport->spec->vm_id,
+				.version = (uint32_t)json_number(vport->spec->record, "version"),
+				.confirm_left_s = left_s};
 	}
 	if (result->nr && !query->unconfirmed)
 		guard_drops_find(&request->d->vports, arena, result);

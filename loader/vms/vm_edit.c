@@ -106,6 +106,21 @@ static int select_nics(struct vm_plan *plan, const char *name, bool only_nic)
 	return 0;
 }
 
+static uint32_t version_of(const struct vport_spec *spec)
+{
+	return (uint32_t)json_number(spec->record, "version");
+}
+
+static int check_base(const struct vm_plan *plan, struct optional_i64 base)
+{
+	int r = 0;
+
+	list_for_each (nic, &plan->nics)
+		if (r == 0)
+			r = vm_check_base(nic->old->name, version_of(nic->old), base);
+	return r;
+}
+
 static struct string_map tags_beyond(struct arena *arena, const struct vport_spec *spec,
 				     const struct vport_spec *other)
 {
@@ -165,7 +180,7 @@ static int keep_plan(struct vm_plan *plan, bool is_forced)
 			continue;
 		*list_push(arena, &edit->changed) =
 			(struct changed_vport){name,
-					       (uint32_t)json_number(nic->old->record, "version"),
+					       version_of(nic->old),
 					       {tags_beyond(arena, nic->old, nic->spec),
 						tags_beyond(arena, nic->spec, nic->old)}};
 		if (nic->vport)
@@ -507,6 +522,8 @@ int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *argume
 
 	if (r == 0)
 		r = select_nics(&plan, name, only_nic);
+	if (r == 0)
+		r = check_base(&plan, arguments->base);
 	if (r < 0)
 		return r;
 	if (nic_setting && plan.nics.nr > 1)
@@ -561,12 +578,14 @@ static int keep_unconfirmed(struct vm_plan *plan)
 	return 1;
 }
 
-int vm_edit_plan_confirm(struct vm_edit *edit, const char *name, bool only_nic)
+int vm_edit_plan_confirm(struct vm_edit *edit, const struct vm_change *change)
 {
 	_cleanup_json_ json_t *request = must_have(json_pack("{s:s}", "mode", MODE_ENFORCE));
 	_cleanup_(vm_plan_free) struct vm_plan plan = {.edit = edit, .request = request};
-	int r = select_nics(&plan, name, only_nic);
+	int r = select_nics(&plan, string_or(change->name, ""), change->nic);
 
+	if (r == 0)
+		r = check_base(&plan, change->base);
 	if (r < 0)
 		return r;
 	if (spec_is_host(plan.nics.items[0].spec)) {

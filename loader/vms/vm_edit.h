@@ -55,8 +55,8 @@ void vm_edit_free(struct vm_edit *edit);
 /* Plans a request of vport-set, which is given both decoded and as JSON. */
 int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *arguments,
 		 const json_t *request);
-/* Plans the end of the commit-confirm of a VM, or with `only_nic` of a vport. */
-int vm_edit_plan_confirm(struct vm_edit *edit, const char *name, bool only_nic);
+/* Plans the end of the commit-confirm of a VM, or of one vport. */
+int vm_edit_plan_confirm(struct vm_edit *edit, const struct vm_change *change);
 /* Plans edits of machines outside, once at most. */
 int vm_edit_plan_machines(struct vm_edit *edit, const struct machine_edit_list *edits);
 /* Checks the planned changes against this host and the cluster. */

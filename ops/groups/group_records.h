@@ -79,6 +79,10 @@ json_t *encode_prefixes(struct arena *arena, const struct prefix_list *list);
 	  "addresses, prefixes and ranges; a string is dfwctl's packed form of a long list", \
 	  .required = true)                                                                  \
 	F(i64, seconds, TENANT, "added members expire after this time")                      \
+	F(optional_i64, base_s, TENANT,                                                      \
+	  "change nothing if that cuts short a member which stays longer than this: the "    \
+	  "left_s that the caller has seen, or 0 if it was no member",                       \
+	  .omit_empty = true)                                                                \
 	F(optional_string, reason, OPERATOR, "why they are added", .omit_empty = true)       \
 	F(force, force, TENANT, FORCE_HELP)
 RECORD_DECLARE(members_change, MEMBERS_CHANGE_FIELDS);

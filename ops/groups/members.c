@@ -461,6 +461,8 @@ static int add_members(const struct dfw_context *context, struct arena *arena,
 		return r;
 	if (change.reason && prefix_list_packed(change.members) > MAX_WITH_REASON)
 		return fail_invalid("reason: can be given for at most %d members", MAX_WITH_REASON);
+	if (change.base_s.set && arguments->replace)
+		return fail_invalid("a base is for single members, and not for a replacement");
 	if (loads && !arguments->replace)
 		loads = arguments->from_file && is_first_file(context, arena, loaded);
 	if (loads && loaded)
@@ -499,7 +501,8 @@ static int remove_from_both(const struct dfw_context *context, struct update *si
 	loaded.arguments.change.name = policy_members_loaded(single->arena, name);
 	if (loaded.arguments.change.name)
 		nr_loaded = count_present(context, &loaded);
-	if (nr_loaded < 0 && failure_error((int)nr_loaded).code == ERROR_LOST_DENIAL)
+	if (nr_loaded == -ECANCELED ||
+	    (nr_loaded < 0 && failure_error((int)nr_loaded).code == ERROR_LOST_DENIAL))
 		return (int)nr_loaded;
 	failure_forget();
 	if (dry_run) {

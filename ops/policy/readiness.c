@@ -57,7 +57,7 @@ static void add_vport(const struct dfw_context *context, struct arena *arena,
 
 	*list_push(arena, &application->vports) = vport->vport;
 	*list_push(arena, &application->nics) =
-		(struct application_nic){nic.vport, nic.vm, nic.vm_id};
+		(struct application_nic){nic.vport, nic.vm, nic.vm_id, vport->version};
 	if (vport->booted)
 		application->start_seen = true;
 	/* It enforces meanwhile, and the replay skips what was really dropped. */

@@ -26,6 +26,7 @@ RECORD_DECLARE(guard_drop, GUARD_DROP_FIELDS);
 	F(string, vport, VIEWER, "name of the vport")                                         \
 	F(string, vm, VIEWER, "name of its VM", .omit_empty = true)                           \
 	F(string, vm_id, VIEWER, "id of its VM", .omit_empty = true)                          \
+	F(u32, version, VIEWER, "that of its VM's record", .omit_empty = true)                \
 	F(string, host, VIEWER, "its host, in a cluster", .omit_empty = true)                 \
 	F(guard_drop_list, drops, VIEWER, "what its guards would drop", .omit_empty = true)   \
 	F(boolean, knows_drops, VIEWER, "only if its host has read them", .omit_empty = true) \
@@ -54,7 +55,8 @@ ENUM_DECLARE(readiness);
 #define APPLICATION_NIC_FIELDS(F)                     \
 	F(string, vport, VIEWER, "name of the vport") \
 	F(string, vm, VIEWER, "name of its VM")       \
-	F(string, vm_id, VIEWER, "id of its VM")
+	F(string, vm_id, VIEWER, "id of its VM")      \
+	F(u32, version, VIEWER, "that of its VM's record")
 RECORD_DECLARE(application_nic, APPLICATION_NIC_FIELDS);
 
 #define APPLICATION_FIELDS(F)                                                                  \

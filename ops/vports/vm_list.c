@@ -133,6 +133,7 @@ static struct vm_info describe_vm(struct arena *arena, const struct listed_nics 
 		*list_push(arena, &vm.vports) = (*nic)->name;
 		string_list_add(arena, &vm.hosts, (*nic)->status.host);
 		*list_push(arena, &records) = vm_record_of_json(arena, json_of_vport(arena, *nic));
+		vm.version = MAX(vm.version, records.items[records.nr - 1].version);
 	}
 	settings_write(&common, json);
 	record_decode(vm_settings, json, arena, &vm.in_force);
@@ -220,11 +221,12 @@ static int by_name_and_id(const void *left, const void *right)
 	return strcmp(a->id, b->id);
 }
 
-/* Describes the VM with this name, or all VMs if `name` is NULL. For an editor, only its own
- * NICs exist. */
+/* Describes the VM with this name. If that is NULL, describes those with these ids, or else all.
+ * For an editor, only its own NICs exist. */
 static int describe_vms(const struct dfw_context *context, struct arena *arena, const char *name,
-			struct vm_info_list *result)
+			const struct string_list *ids, struct vm_info_list *result)
 {
+	_cleanup_dict_ struct string_set wanted = {};
 	_cleanup_dict_ DICT_OF(struct listed_nics) vms = {};
 	const struct policy_view *view = context->view;
 	struct vport_info_list vports;
@@ -237,6 +239,8 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 		return r;
 	if (!context->local && !context->host)
 		store_open_vports(context->instance, &db);
+	list_for_each (id, ids)
+		string_set_add(&wanted, *id);
 	list_for_each (vport, &vports) {
 		struct listed_nics *nics;
 		struct vm_nic nic;
@@ -244,6 +248,8 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 		if (streq(vport->status.settings.type, TYPE_HOST))
 			continue;
 		nic = nic_of_vport(arena, vport);
+		if (ids->nr && !dict_has(&wanted, nic.vm_id))
+			continue;
 		nics = dict_ensure(&vms, nic.vm_id, free);
 		if (view && !view->has_vport(view->data, vport->name)) {
 			nics->is_partial = true;
@@ -343,11 +349,13 @@ static int list_vms(const struct dfw_context *context, struct arena *arena,
 	const bool waits = arguments->current && in_cluster(context->instance);
 	int r;
 
+	if (arguments->gone && arguments->ids.nr)
+		return fail_invalid("give either \"gone\" or \"ids\"");
 	if (arguments->gone)
 		return list_gone_vms(context, arena, result);
 	if (waits && !vport_lag_catch_up(context, arena))
 		reply_lacks(context, NULL, "this host lacks the latest vports of other hosts");
-	r = describe_vms(context, arena, NULL, result);
+	r = describe_vms(context, arena, NULL, &arguments->ids, result);
 	if (waits)
 		wait_until_saved(context, result);
 	return r;
@@ -366,7 +374,7 @@ static int show_vm(const struct dfw_context *context, struct arena *arena,
 		   const struct vm_show_arguments *arguments, struct vm_info *result)
 {
 	struct vm_info_list vms = {};
-	const int r = describe_vms(context, arena, arguments->name, &vms);
+	const int r = describe_vms(context, arena, arguments->name, &(struct string_list){}, &vms);
 
 	if (r == 0)
 		*result = vms.items[0];

@@ -109,8 +109,10 @@ static int choose_named(struct vm_job *job, const struct vm_change *change)
 
 static int choose_nics(struct vm_job *job, const struct vm_change *change)
 {
-	const struct vm_change bare = {
-		.name = change->name, .nic = change->nic, .confirms = change->confirms};
+	const struct vm_change bare = {.name = change->name,
+				       .nic = change->nic,
+				       .base = change->base,
+				       .confirms = change->confirms};
 
 	if (!change->name)
 		return fail_invalid("a change needs the \"name\" of its VM");
@@ -119,6 +121,32 @@ static int choose_nics(struct vm_job *job, const struct vm_change *change)
 	if (strchr(change->name, '='))
 		return choose_tagged(job, change);
 	return choose_named(job, change);
+}
+
+/* ---- What the caller has seen ---------------------------------------------------------------- */
+
+int vm_check_base(const char *vport, uint32_t version, struct optional_i64 base)
+{
+	if (!base.set || version <= base.value)
+		return 0;
+	return with_code(
+		CODED(PRECONDITION, .detail = "the VM has changed meanwhile"),
+		fail(-ECANCELED,
+		     "somebody has changed the settings of %s in the meantime; nothing was changed",
+		     vport));
+}
+
+/* A host of release 0.8 would refuse a request that has a base. */
+static int check_base_of_old_host(const struct vm_job *job, const char *vport,
+				  struct optional_i64 base)
+{
+	struct vport_details shown;
+	const int r = operation_invoke(vport_show, job->context, job->arena,
+				       &(struct vport_show_arguments){vport}, &shown);
+
+	if (r < 0 || !shown.vport.status.record)
+		return r;
+	return vm_check_base(vport, shown.vport.status.record->version, base);
 }
 
 /* ---- Which host gets what -------------------------------------------------------------------- */
@@ -170,8 +198,12 @@ static int assign_nic(struct vm_job *job, struct chosen_nic *chosen, const char 
 	struct vm_change change = chosen->change;
 	struct host_batch *batch;
 	const char *host;
-	const int r = find_owner(job, chosen->nic.vport, &host);
+	int r = find_owner(job, chosen->nic.vport, &host);
 
+	if (r == 0 && change.base.set && chosen->nic.on_old_host) {
+		r = check_base_of_old_host(job, chosen->nic.vport, change.base);
+		change.base = (struct optional_i64){};
+	}
 	if (r < 0)
 		return r;
 	chosen->is_assigned = true;
@@ -593,6 +625,8 @@ static int change_other_nics(const struct dfw_context *context, struct arena *ar
 		return r;
 
 	r = record_decode(vm_set_arguments, request, arena, &arguments);
+	/* The first host has checked the base, and raised the version. */
+	arguments.change.base = (struct optional_i64){};
 	if (given.pin || given.learn)
 		arguments.change.update.learning = given.pin ? LEARNING_OFF : LEARNING_ON;
 	if (r == 0)

@@ -34,6 +34,7 @@ RECORD_DECLARE(vm_settings, VM_SETTINGS_FIELDS);
 	  .subject = true)                                                                         \
 	F(boolean, partial, TENANT, "true: it has further NICs, which are not the editor's",       \
 	  .omit_empty = true)                                                                      \
+	F(u32, version, TENANT, "grows with each change by an operator; the `base` of vm-set")     \
 	F(vm_settings, in_force, TENANT, "", .embedded = true)                                     \
 	F(string_map, by_operator, TENANT, "what an operator has set for the whole VM")            \
 	F(vm_setting_list, settings, TENANT, "each setting with its source, also those of one NIC")
@@ -42,6 +43,7 @@ RECORD_DECLARE(vm_info, VM_INFO_FIELDS);
 #define VM_LIST_ARGUMENTS_FIELDS(F)                                                               \
 	F(boolean, current, OPERATOR, "first wait for what other hosts have only just published", \
 	  .omit_empty = true)                                                                     \
+	F(string_list, ids, TENANT, "only the VMs with these ids", .omit_empty = true)            \
 	F(boolean, gone, VIEWER, "in their place, the records of VMs that have no vport",         \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_list_arguments, VM_LIST_ARGUMENTS_FIELDS);
@@ -66,6 +68,7 @@ RECORD_DECLARE(vm_update, VM_UPDATE_FIELDS);
 	  "a VM's name or id, a vport's name, or K=V for the vports with this tag",     \
 	  .refers_to = REF_VPORT, .omit_empty = true)                                   \
 	F(boolean, nic, TENANT, "only that vport, and not its VM", .omit_empty = true)  \
+	F(optional_i64, base, TENANT, VM_BASE_HELP, .omit_empty = true)                 \
 	F(vm_update, update, TENANT, "", .embedded = true)                              \
 	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one",       \
 	  .omit_empty = true)                                                           \
@@ -73,6 +76,9 @@ RECORD_DECLARE(vm_update, VM_UPDATE_FIELDS);
 	F(boolean, confirms, OPERATOR, "end its commit-confirm, as vport-confirm does", \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_change, VM_CHANGE_FIELDS);
+
+/* Fails with -ECANCELED if the record of the vport has a later version than the caller has seen. */
+int vm_check_base(const char *vport, uint32_t version, struct optional_i64 base);
 
 #define VM_SET_ARGUMENTS_FIELDS(F)                                                                 \
 	F(vm_change, change, TENANT, "", .embedded = true)                                         \

@@ -140,7 +140,7 @@ RECORD_DECLARE(vport_cluster_status, VPORT_CLUSTER_STATUS_FIELDS);
 #define VPORT_STATUS_FIELDS(F)                                                                     \
 	F(optional_string, host, TENANT, "its host, in a cluster", .omit_empty = true)             \
 	F(vport_settings, settings, TENANT, "", .embedded = true)                                  \
-	F(optional_vm_record, record, VIEWER,                                                      \
+	F(optional_vm_record, record, TENANT,                                                      \
 	  "the settings that come from an operator; the others come from its platform",            \
 	  .omit_empty = true)                                                                      \
 	F(string_list, learned_ips, TENANT,                                                        \
@@ -293,12 +293,15 @@ RECORD_DECLARE(value_changes, VALUE_CHANGES_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(platform_write, PLATFORM_WRITE_FIELDS);
 
+#define VM_BASE_HELP "change nothing if an operator has changed the VM since this version"
+
 #define VPORT_EDIT_ARGUMENTS_FIELDS(F)                                                           \
 	F(vport_target, target, TENANT, "", .embedded = true)                                    \
 	F(vport_update, update, TENANT, "", .embedded = true)                                    \
 	F(boolean, nic, TENANT,                                                                  \
 	  "vport-set: only that vport; otherwise the settings of a VM go to all its NICs",       \
 	  .omit_empty = true)                                                                    \
+	F(optional_i64, base, TENANT, "vport-set: " VM_BASE_HELP, .omit_empty = true)            \
 	F(tag_changes, tag_changes, TENANT, "sets single tags; null removes one")                \
 	F(optional_string_list, forget, OPERATOR,                                                \
 	  "vport-set: learned addresses to forget, or [\"all\"]")                                \

@@ -124,7 +124,8 @@ static const char *expanded(const char *line)
 
 static void remove_unsteady(json_t *json)
 {
-	static const char *const keys[] = {"applied_at", "expires", "id", "operations", "took_us"};
+	static const char *const keys[] = {"applied_at", "expires", "id",
+					   "operations", "took_us", "version"};
 	const char *key;
 	json_t *part;
 	size_t i;

@@ -63,6 +63,7 @@ static struct mask {
 	{.pattern = " (15[89][0-9]{2}|16000) ", .replacement = "16k"}, /* the bit rate in `top` */
 	{.pattern = "\"expires\": ?([0-9]+)", .replacement = "TIME"},
 	{.pattern = "\"version\": ?([0-9]{9,})", .replacement = "TIME"},
+	{.pattern = " version ([0-9]{9,})", .replacement = "TIME"},
 	{.pattern = "\"since\": ?([0-9]{9,})", .replacement = "TIME"},
 	{.pattern = "\"count\": ?(60[0-9]{4})", .replacement = "DURATION"}, /* a week, in s */
 	{.pattern = "\"free_bytes\": ?([0-9]+)", .replacement = "SIZE"},

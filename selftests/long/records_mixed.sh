@@ -133,6 +133,14 @@ from_old() { sets b 1 db && keeps 1 a 7001 test; }
 it "the old host changes the record of a guest on the new one" from_old
 to_old() { sets a 2 db && keeps 2 b 7001 test; }
 it "the new host changes the tag of a guest on the old one" to_old
+based() {
+    local seen
+    runs a -j vm show vm2 && seen=$(jq .version "$TMP/out") &&
+        runs a vport set vm2 --tag +turn=1 --base "$seen" &&
+        not ctl_on a vport set vm2 --tag +turn=2 --base "$seen" 2>"$TMP/out" &&
+        grep -q "in the meantime" "$TMP/out" && runs a vport set vm2 --tag -turn
+}
+it "it checks the base of such a change" based
 leaves() { moves 1 a b && keeps 1 b 7001 prod; }
 must "a guest moves to the old host, whose follower keeps the operator's tag" leaves
 returns() { moves 1 b a && keeps 1 a 7001 lab && moves 2 b a && keeps 2 a 7001 lab; }

@@ -53,6 +53,7 @@ static enum exit_status print_sources(const struct invocation *call, const struc
 
 	printf("VM %s has the id %s, and the vports %s\n", vm->name, vm->id,
 	       strings_joined(&arena, &vm->vports, ", "));
+	printf("its settings have the version %u\n", vm->version);
 	list_for_each (setting, &vm->settings) {
 		table_cell(table, COLOR_BOLD, "%s", setting->setting);
 		text_cell(table, setting->value);

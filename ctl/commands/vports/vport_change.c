@@ -636,7 +636,7 @@ static enum exit_status check_set_options(const struct invocation *call)
 	for (size_t i = 0; i < call->command->nr_options; i++) {
 		const char *option = call->command->options[i].name;
 
-		if (!given(call, option) || word_listed("--dry-run --nic", option))
+		if (!given(call, option) || word_listed("--dry-run --nic --base", option))
 			continue;
 		sets_any = true;
 		if (word_listed("--mode --confirm --force", option))
@@ -781,6 +781,18 @@ RESULT_PRINTER(vport_del, print_deleted_vport);
 			"return to monitor mode unless `vport confirm` comes in this time " \
 			"(2m for a host's vport); 0: no commit-confirm")
 
+#define VM_BASE_OPTION                                                                             \
+	VALUE_OPTION("--base", "VERSION", check_version,                                           \
+		     "change nothing if an operator has changed the VM since `vm show` gave this " \
+		     "version")
+
+static const char *check_version(const char *value)
+{
+	if (streq(value, "0") || number_value(value))
+		return NULL;
+	return "is not a version: a number, as `dfwctl vm show` prints";
+}
+
 static const struct option_spec vport_add_options[] = {
 	VPORT_FIELDS(FIELD_OPTION, ADD){.name = "--moved",
 					.help = "in a cluster: the VM has migrated here from the "
@@ -810,6 +822,7 @@ static const struct option_spec vport_set_options[] = {
 	{.name = "--dry-run",
 	 .help = "only check the change; with --mode, list what enforcing would block"},
 	CONFIRM_OPTION,
+	VM_BASE_OPTION,
 	NIC_OPTION,
 	FORCE_OPTION(CHECK_WRONG_DEVICE | CHECK_RUNNING_VM, CHECK_LOCKOUT | CHECK_LOST_DENIAL)};
 
@@ -851,8 +864,12 @@ const struct command vport_set_command = {
 
 static enum exit_status run_vport_confirm(const struct invocation *call)
 {
+	const char *base = given_value(call, "--base");
 	const struct vm_set_arguments request = {
-		.change = {.name = given_argument(call), .confirms = true}};
+		.change = {.name = given_argument(call),
+			   .base = {.set = base != NULL,
+				    .value = (int64_t)number_value(string_or(base, "0"))},
+			   .confirms = true}};
 	_cleanup_json_ json_t *results = NULL, *list = must_have(json_array());
 	_cleanup_arena_ struct arena arena = {};
 	const enum exit_status status = change_vms(call, &arena, request, &results);
@@ -878,9 +895,12 @@ static enum exit_status run_vport_confirm(const struct invocation *call)
 	return print_json(json_incref(json_array_get(list, 0)));
 }
 
+static const struct option_spec vport_confirm_options[] = {VM_BASE_OPTION};
+
 const struct command vport_confirm_command = {
 	.name = "vport confirm",
 	.argument = VPORTS_ARGUMENT,
+	OPTIONS(vport_confirm_options),
 	.details =
 		"A host's vport needs this when it is added or its mode or device changes, and any "
 		"vport after --confirm. Otherwise it returns to monitor mode, even if dfwd has "

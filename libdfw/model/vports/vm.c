@@ -176,7 +176,7 @@ int vm_select(struct arena *arena, const struct vm_nics *known, const char *name
 #define CHANGES_FOR_VM				"tag_changes add_values remove_values pin learn"
 #define ARGUMENTS_FOR_VM			CHANGES_FOR_VM VM_SETTINGS(KEY_OF_ROW, )
 /* These may accompany the settings of a VM. */
-#define COMPANIONS "name nic confirm force dry_run if_match tenant_etag "
+#define COMPANIONS "name nic base confirm force dry_run if_match tenant_etag "
 
 /* Clients also send the flags that are off. */
 static bool is_given(const json_t *value)

@@ -22,7 +22,7 @@
 #include "libdfw/model/vports/vport.h"
 
 #define VM_RECORD_FIELDS(F)                                                                       \
-	F(u32, version, VIEWER, "grows with each change by an operator; 0: there was none",       \
+	F(u32, version, TENANT, "grows with each change by an operator; 0: there was none",       \
 	  .omit_empty = true)                                                                     \
 	F(u32, since, VIEWER, "its first version, which tells VMs with one id apart",             \
 	  .omit_empty = true)                                                                     \
