@@ -424,28 +424,30 @@ moves() {
 }
 it "a live migration appears step by step, and leads to its VM" moves
 
+# The text lacks the console's edits and the policy's denials, which is meant.
+replaces_policy() { apply_on a --wait 60 --force=lost-denial; }
 untiered() {
-    ctl_on a policy show >"$TMP/strict" && apply_on a --wait 60 <<<'all: allow' &&
+    ctl_on a policy show >"$TMP/strict" && replaces_policy <<<'all: allow' &&
         view "map?focus=tag:db" && press "Suggest rules" && shows "No active flow would end" &&
-        press "Discard the draft" && apply_on a --wait 60 <"$TMP/strict"
+        press "Discard the draft" && replaces_policy <"$TMP/strict"
 }
 it "a suggestion for one card fits into a policy without tiers" untiered
 keeps_filter() {
-    apply_on a --wait 60 <<<'default allow' &&
+    replaces_policy <<<'default allow' &&
         view "map?filter=web1" && press "Select all" && press "Suggest rules" &&
         shows "Suggestion for 1 VM" .suggestion && drafted '/applied-to vport "web1" {/' &&
-        press "Discard the draft" && apply_on a --wait 60 <"$TMP/strict"
+        press "Discard the draft" && replaces_policy <"$TMP/strict"
 }
 it "a suggestion keeps to the map's filter" keeps_filter
 keeps_denial() {
     printf 'tier security { no: drop from vport app1 to vport db1 }\ndefault allow\n' |
-        apply_on a --wait 60 &&
+        replaces_policy &&
         view map && press "Select all" && press "Suggest rules" &&
         holds "/tier security.*tier seen {.*default drop/s
             .test(the('.CodeMirror').CodeMirror.getValue())" &&
         press Apply button.primary && shows "on 3 hosts" && press Confirm &&
         holds "!the('[role=timer]')" && barred "$APP1" && queries $((APP1 + 1)) &&
-        barred "$LB1" && apply_on a --wait 60 <"$TMP/strict"
+        barred "$LB1" && replaces_policy <"$TMP/strict"
 }
 it "a suggestion follows an existing denial, and ends in a default that drops" keeps_denial
 

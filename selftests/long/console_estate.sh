@@ -1,12 +1,14 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The console for an estate of 1,000 applications, each with three VMs and ten rules.
+# The console for an estate of 10,000 VMs: 3,333 applications, each with three VMs and ten rules.
 # DFW_APPLICATIONS names another number. The times are only printed, not checked.
 # shellcheck source=selftests/support/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/console_lib.sh"
 # shellcheck source=selftests/support/many_lib.sh
 . "$HERE/support/many_lib.sh"
-APPLICATIONS=${DFW_APPLICATIONS:-1000}
+APPLICATIONS=${DFW_APPLICATIONS:-3333}
+(($(awk '/^MemAvailable/ { print $2 }' /proc/meminfo) > 2400 * APPLICATIONS)) ||
+    skip_all "needs $((2400 * APPLICATIONS / 1000000 + 1)) GB of memory"
 NEWEST=a$((APPLICATIONS - 1))
 
 estate_rules() {
@@ -55,9 +57,34 @@ reviews() {
         press "Discard the draft"
 }
 it "a draft's new rule is reviewed, and its zones then need attention" reviews
+# The slower answers of lint and of the check never come, and no answer has the whole outline.
+reviews_without_rest() {
+    drafts "extra: allow from a2-web to a1-db service tcp 99" &&
+        holds "withhold(/policy-(lint|check)/)" &&
+        holds "location.hash = '#policy?tab=review'" && shows "newly allowed" .review &&
+        holds "answerSizes('policy-draft').every(bytes => bytes < 10000)" &&
+        holds "['policy-diff', 'policy-draft'].map(name => requests(name)[0].duration | 0)" &&
+        echo "# ms for the diff, and for its rules: $SAID" &&
+        click "the('button', 'Discard the draft')"
+}
+it "the review waits only for its diff, and for the rules that this names" reviews_without_rest
+one_vm() {
+    timed "vms?vm=p4" && shows a1-app "[data-label=Destination]" && fill tag owner=ops &&
+        shows "No effect on traffic" .preview && press "Apply tag change" &&
+        shows owner=ops ".panel .tag" && picture estate-vm &&
+        holds "[...answerSizes('policy-draft'), ...answerSizes('vm-list')].every(n => n < 100000)"
+}
+it "a VM is shown and retagged without reading all rules or all VMs" one_vm
 others() {
     local name
     for name in "${VIEWS[@]}"; do timed "$name" && picture "estate-$name" || return 1; done
 }
 it "each view opens" others
 it "no script has failed" no_errors
+report_file() {
+    saying ctl_on a report -o "$TMP/report.html" && browse open "file://$TMP/report.html" &&
+        holds "location.protocol == 'file:' && the('footer') && Math.round(performance.now())" &&
+        echo "# the report: $(stat -c %s "$TMP/report.html") bytes, $SAID ms" &&
+        shows "$((3 * APPLICATIONS + 1)) VMs" dd && shows "$NEWEST-db" td && picture estate-file
+}
+it "the browser opens the auditor's file, which has the last application, too" report_file

@@ -34,8 +34,6 @@ bob_applies() {
         DFW_TOKEN=$BOB saying desk "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" \
             policy apply "$TMP/bob.dfw" --wait 60 "${@:2}"
 }
-# answers true|false: gives that answer to the page's questions, and keeps the last in `question`
-answers() { holds "!!(window.confirm = text => (window.question = text, $1))"; }
 TEXT="the('.CodeMirror').CodeMirror"
 
 # ---- Traces --------------------------------------------------------------------------------------
@@ -144,9 +142,9 @@ tag_is_audited() {
 }
 it "that tag from the command line is audited as a quarantine" tag_is_audited
 guards_capture() {
-    local leaves="dispatchEvent(new Event('beforeunload', {cancelable: true}))"
-    view "vms?vm=vm2" && holds "$leaves && catchDownload()" && press "Capture packets" &&
-        shows captured .panel && holds "!$leaves" && press "Stop and download" && holds "$leaves"
+    view "vms?vm=vm2" && holds "!asksToLeave() && catchDownload()" && press "Capture packets" &&
+        shows captured .panel && holds "asksToLeave()" && press "Stop and download" &&
+        holds "!asksToLeave()"
 }
 it "a reload during a capture asks first" guards_capture
 brakes() {

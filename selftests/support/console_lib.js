@@ -45,8 +45,17 @@ function watchTop(find) {
 }
 
 const inSight = element => element?.getBoundingClientRect().bottom < innerHeight;
-const calls = name => performance.getEntriesByType('resource')
-  .filter(entry => entry.name.endsWith(`/${name}`)).length;
+const requests = name => performance.getEntriesByType('resource')
+  .filter(entry => entry.name.endsWith(`/${name}`));
+const calls = name => requests(name).length;
+const answerSizes = name => requests(name).map(entry => entry.decodedBodySize);
+const asksToLeave = () => !dispatchEvent(new Event('beforeunload', {cancelable: true}));
+// From now on, the operations that match the pattern get no answer.
+function withhold(pattern) {
+  const send = fetch.bind(window);
+  window.fetch = (url, options) => (pattern.test(url) ? new Promise(() => {}) : send(url, options));
+  return true;
+}
 const isDark = () => getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128;
 
 // Puts the editor's cursor at the end of the line that opens the first tier.

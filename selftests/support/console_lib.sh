@@ -68,6 +68,14 @@ tab_to() {
 drafts() {
     view "policy?tab=edit${2:+&file=$2}" && holds "intoTier()" && browse type "\\n$1"
 }
+# answers true|false: gives that answer to the page's questions, and keeps the last in `question`
+answers() { holds "!!(window.confirm = text => (window.question = text, $1))"; }
+# A hidden page asks nothing by itself, so the next press is based on what it shows now.
+freezes() { holds "ready() && !!Object.defineProperty(document, 'hidden', {value: true})"; }
+# refused TEXT: the banner of a refusal has this text, and nothing of the command line
+refused() {
+    shows "$1" .outcome.bad && holds "!/ --[a-z]|dfwctl|\\x60/.test(the('.outcome').textContent)"
+}
 no_errors() { browse errors && [[ $SAID == '[]' ]] || because "$SAID"; }
 # check_accessibility NAME: adds what axe-core finds on this screen to $TMP/violations
 check_accessibility() {

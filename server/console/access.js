@@ -22,37 +22,43 @@ const BLOCK_TIMES = [
 ];
 
 async function changeBlocks(operation, values, verb) {
-  const {missing, ignored_by: ignoredBy} = await call(operation, {name: BLOCKED, ...values});
+  const {result, missing} = await call(operation, {name: BLOCKED, ...values});
   const text = `${verb} ${values.members.join(', ')}`;
   if (missing?.length)
     throw new Error(`${text}, but not yet on ${missing.map(({host}) => host).join(', ')}.`);
   Object.assign(block, {address: '', reason: ''});
-  return ignoredBy ? `${text}, but ${ignoredBy}.` : `${text}.`;
+  return result.ignored_by ? `${text}, but ${result.ignored_by}.` : `${text}.`;
 }
 
-const addBlocks = () =>
-  changeBlocks(
+// `listed` has the blocks on the screen. No other block is shortened.
+function addBlocks(listed = []) {
+  const members = wordsOf(block.address);
+  const seen = listed.filter(row => members.includes(row.member));
+  return changeBlocks(
     'group-add',
     {
-      members: wordsOf(block.address),
+      members,
       seconds: Number(block.seconds) || null,
       reason: block.reason.trim(),
+      base_s: Math.max(0, ...seen.map(row => row.left_s ?? 0)),
     },
     'Blocked',
   );
+}
 
 export function blocksTab() {
-  const unblock = ({member, network}) =>
+  const blocks = query('group-show', {name: BLOCKED});
+  const unblock = ({member, network, left_s: left}) =>
     changeBlocks(
       'group-del',
-      {name: network ? `${BLOCKED}%${network}` : BLOCKED, members: [member]},
+      {name: network ? `${BLOCKED}%${network}` : BLOCKED, members: [member], base_s: left},
       'Unblocked',
     );
   return [
     h('p.dim', 'A block takes effect immediately on all hosts, ahead of all rules.'),
     may('group-add') &&
       form(
-        addBlocks,
+        () => addBlocks(blocks.result),
         h(
           'div.inline',
           textInput(block, 'address', 'Address or prefix', {required: true}),
@@ -61,7 +67,7 @@ export function blocksTab() {
           h('button.danger', 'Block'),
         ),
       ),
-    answer(query('group-show', {name: BLOCKED}), rows => [
+    answer(blocks, rows => [
       table(
         rows,
         {

@@ -5,7 +5,7 @@ import {errorLines, inOwnWords} from './refusals.js';
 
 const LIVE_MS = 3000;
 const LATE_MS = 1000; // a late query waits for the others at most this long
-const TIMEOUT_MS = 60000; // for the answer to a live query
+const TIMEOUT_MS = 60000; // the least time that a repeated query has for its answer
 const REST = 10; // a query rests at least so many times as long as it took
 const NO_RESPONSE = 'The server is not responding.';
 
@@ -72,12 +72,16 @@ async function load(entry) {
   const turn = Symbol();
   entry.turn = turn;
   entry.due = Infinity;
-  const signal = entry.live ? AbortSignal.timeout(TIMEOUT_MS) : undefined;
+  // A slow answer is better than none, so only a page that could go out of date has a timeout.
+  const signal = entry.live && entry.timeout ? AbortSignal.timeout(entry.timeout) : undefined;
   const reply = await ask(entry.name, entry.values, signal).catch(error => ({error}));
   if (turn !== entry.turn) return;
   const now = performance.now();
   Object.assign(entry, {error: null, missing: null}, reply, {loading: false, outdated: false});
-  if (!reply.error) entry.at = now;
+  if (!reply.error) {
+    entry.at = now;
+    entry.timeout = Math.max(TIMEOUT_MS, Math.round(REST * (now - start)));
+  }
   if (entry.live || reply.error?.passes || reply.error?.isLost || reply.missing?.length)
     entry.due = now + Math.max(reply.error ? LIVE_MS : entry.pause, REST * (now - start));
   redraw();
@@ -117,14 +121,16 @@ function refresh() {
 
 let policyState;
 
-// Takes a result of `status`. If the policy has changed, all queries are repeated, and are
-// `outdated` meanwhile. A sentence about an earlier generation is removed.
+const isDueSoon = ({live, due}) => live && due <= performance.now() + LIVE_MS;
+
+// Takes a result of `status`. If the policy has changed, all queries that would wait are repeated,
+// and are `outdated` meanwhile. A sentence about an earlier generation is removed.
 export function noticeStatus({generation = 0, went_back_to: wentBack}) {
   const state = [generation, wentBack].join();
   if (state === policyState) return;
   if (policyState) {
     for (const entry of queries.values())
-      if (!entry.live && !entry.loading) load(Object.assign(entry, {outdated: true}));
+      if (!isDueSoon(entry) && !entry.loading) load(Object.assign(entry, {outdated: true}));
   }
   policyState = state;
   session.generation = generation;

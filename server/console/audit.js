@@ -25,7 +25,7 @@ const INLINE_DIFFS = 5; // the newest policy changes show their diff in the tabl
 
 function asText(value) {
   if (Array.isArray(value)) return value.map(asText).join(', ');
-  if (value === null || typeof value !== 'object') return String(value);
+  if (value === null || typeof value !== 'object') return String(value ?? '(none)');
   return Object.entries(value)
     .map(([key, inner]) => `${key}=${asText(inner)}`)
     .join(', ');
@@ -40,7 +40,13 @@ export const outcomeOf = entry => [
 
 const VERBS = {add: 'add', set: 'change', del: 'delete'};
 // Arguments that the row shows elsewhere, or that matter only between the hosts.
-const UNSHOWN = ['name', 'vm', 'nic', 'batch', 'without_host', 'keeps_reason', 'wait_ms', 'etag'];
+const UNSHOWN = /^(name|vms?|nic|batch|without_host|keeps_reason|wait_ms|etag|base|dry_run)$/;
+const LABELS = {
+  force: 'waived checks',
+  tag_changes: 'tags',
+  confirm: 'seconds to confirm',
+  confirms: 'keep enforcing',
+};
 const TITLES = new Map(
   Object.entries({
     'policy-apply': 'Apply policy',
@@ -72,7 +78,20 @@ const TITLES = new Map(
     'migrate-rollback': 'Cancel a live migration',
     'cluster-reload': "Reload the cluster's settings",
     'cluster-log-append': 'Record a decision of the cluster',
+    'cluster-takeover': 'Take over as the writer of the policy',
+    'cluster-leave': 'Leave the cluster',
+    'recovery-force': 'Stop waiting for the other hosts',
+    'follower-forget': "Delete a platform's rules",
+    'machine-apply': 'Change machines outside',
+    'bridge-guard': 'Guard a bridge',
+    'bridge-open': 'Stop guarding a bridge',
+    'routed-guard': 'Guard routed devices',
+    'routed-open': 'Stop guarding routed devices',
+    'guards-follow': "Guard a platform's devices",
+    'stage-prepare': 'Stage policy',
+    'token-resume': 'Resume tokens',
     'dfwd-exit': 'Stop dfwd',
+    shutdown: 'Stop dfwd',
     'vport-set': 'Change VM',
     'vport-confirm': 'Keep enforcing',
     'vm-forget': 'Forget VM',
@@ -173,11 +192,16 @@ function changeOf(action, withDiff) {
       values.reason && h('div.dim', values.reason),
     ];
   const cut = text => (withDiff || full || text.length <= 120 ? text : `${text.slice(0, 120)}…`);
-  return Object.entries(values)
-    .filter(([key, value]) => !UNSHOWN.includes(key) && value && asText(value))
-    .map(([key, value]) =>
-      h('div', h('span.dim', `${key.replaceAll('_', ' ')}: `), cut(asText(value))),
-    );
+  const requested = [values, ...(Array.isArray(values.vms) ? values.vms : [])]
+    .flatMap(Object.entries)
+    .filter(([key, value]) => !UNSHOWN.test(key) && value && asText(value));
+  return [...Map.groupBy(requested, ([key]) => key)].map(([key, own]) =>
+    h(
+      'div',
+      h('span.dim', `${LABELS[key] ?? key.replaceAll('_', ' ')}: `),
+      cut([...new Set(own.map(([, value]) => asText(value)))].join('; ')),
+    ),
+  );
 }
 
 const details = action =>

@@ -5,7 +5,7 @@ import {go, h} from './page.js';
 import {action, answer, badge, choice, may, note, select, table, timer, to} from './parts.js';
 import {COUNTDOWNS, activeLosses, openDraft, pastLosses} from './review.js';
 import {denyingRules, fetchSuggestion} from './suggestion.js';
-import {RANGES, count, number, rangeMs, some, vmNames} from './words.js';
+import {RANGES, count, groupByVm, number, rangeMs, some, vmId, vmNames} from './words.js';
 
 const STATES = {
   ready: 'good',
@@ -16,17 +16,19 @@ const STATES = {
 };
 const form = {seconds: '600'};
 
-// Makes one change to these vports, all or none. If all NICs of a VM are among them, the change is
-// the VM's, so that its future NICs get it too.
+// Makes one change to these vports, all or none, unless a colleague has changed one since it was
+// read. If all NICs of a VM are among them, the change is the VM's, so that its future NICs get it
+// too.
 export async function changeVms(vports, change, options) {
-  const nics = new Set(vports.map(vport => vport.name));
-  const {result} = await call('vm-list');
-  const whole = result.filter(vm => !vm.partial && vm.vports.every(name => nics.has(name)));
-  for (const name of whole.flatMap(vm => vm.vports)) nics.delete(name);
-  const vms = [
-    ...whole.map(vm => ({name: vm.id, ...change})),
-    ...[...nics].map(name => ({name, nic: true, ...change})),
-  ];
+  const {result} = await call('vm-list', {ids: [...new Set(vports.map(vmId))]});
+  const records = new Map(result.map(vm => [vm.id, vm]));
+  const vms = groupByVm(vports).flatMap(({id, nics}) => {
+    const vm = records.get(id);
+    const base = Math.max(...nics.map(nic => nic.record?.version ?? 0));
+    const isChosen = name => nics.some(nic => nic.name === name);
+    if (vm && !vm.partial && vm.vports.every(isChosen)) return {name: id, base, ...change};
+    return nics.map(({name}) => ({name, nic: true, base, ...change}));
+  });
   await call('vm-set', {vms, ...options});
   return `Updated ${some(vmNames(vports), 4)}.`;
 }
@@ -34,8 +36,9 @@ export async function changeVms(vports, change, options) {
 export const previewEnforcing = (names, last) =>
   go({view: 'vms', tab: 'readiness', enforce: names.join(' '), last});
 
-// The operations that tell about monitor mode call a vport's name `vport`.
-const asVports = monitored => monitored.map(nic => ({...nic, name: nic.vport}));
+// The operations that tell about monitor mode have a shorter form of a vport.
+const asVports = monitored =>
+  monitored.map(nic => ({...nic, name: nic.vport, record: {version: nic.version}}));
 
 function enforceForm(vports, loses) {
   const run = async () => {

@@ -124,7 +124,9 @@ function key({totals}, show) {
 function tagChoice(report, by) {
   const keys = report?.keys ?? [];
   const usual = report?.sum_by ?? '';
-  const pairs = keys.includes('app') ? keys.filter(k => k !== 'app').map(k => `app,${k}`) : [];
+  const [first] = usual.split(',');
+  const others = keys.includes(first) ? keys.filter(other => other !== first) : [];
+  const pairs = others.map(other => `${first},${other}`);
   const all = new Set([...keys, ...pairs.slice(0, 4), by || usual, 'vport']);
   const text = name => (name === 'vport' ? 'By VM' : `By tag ${name.replaceAll(',', ' + ')}`);
   return choice(
@@ -187,6 +189,7 @@ export function matrixView(values) {
   const asked = query('report', {...question, brief: true}, {pause: PAUSE_MS});
   if (!asked.loading) previous = asked.result;
   const report = previous;
+  const isProving = asked.loading || asked.outdated;
   const end = name => report?.zones.filter(zone => zone.name === name).map(memberOf) ?? [];
   const [from, to] = [end(values.from), end(values.to)];
   const periods = Object.entries(RANGES).map(([value, [text]]) => [value, `Last ${text}`]);
@@ -194,7 +197,7 @@ export function matrixView(values) {
   return [
     h(
       'div.matrix',
-      {class: asked.loading && 'stale'},
+      {class: isProving && 'stale'},
       draftBar(),
       h(
         'div.toolbar',
@@ -203,7 +206,7 @@ export function matrixView(values) {
         choice('last', 'Period', periods, '30d'),
         report?.zones.length > WHOLE_ZONES && toggle('all', 'All zones'),
         policy && toggle('active', 'Without the draft'),
-        asked.loading ? h('span.dim.last.loading', 'Proving…') : report && scope(report),
+        isProving ? h('span.dim.last.loading', 'Proving…') : report && scope(report),
       ),
       !report &&
         asked.error && [note('bad', asked.error.message), question.policy && policyErrors(policy)],

@@ -24,16 +24,28 @@ let opened = null; // the values of the form, and {kind, verb, followed, origina
 export const isOpen = (kind, name, tier) =>
   opened?.kind === kind && opened.name === name && opened.tier === tier;
 
+let pristine; // `opened` as JSON, before the user's edits
+const isEdited = () => opened !== null && JSON.stringify(opened) !== pristine;
+const mayDiscard = () => !isEdited() || confirm(`Discard your changes to this ${opened.kind}?`);
+
 export function openObject(kind, object) {
+  if (!mayDiscard()) return;
   opened = {kind, verb: 'replace', ...object, newName: object.name, typed: {}, original: object};
+  pristine = JSON.stringify(opened);
   redraw();
 }
 
-export function close() {
+function close() {
   if (opened) redraw();
   opened = null;
 }
-addEventListener('hashchange', close);
+
+// A form that has edits stays, also while another view is shown.
+export function closeUnedited() {
+  if (!isEdited()) close();
+}
+addEventListener('hashchange', closeUnedited);
+addEventListener('beforeunload', event => isEdited() && event.preventDefault());
 
 export function addButton(kind, values) {
   const onClick = () => {
@@ -204,7 +216,7 @@ export function objectPanel(policy, outline) {
     });
   return panel(
     verb === 'add' ? `New ${kind}` : name,
-    close,
+    () => mayDiscard() && close(),
     may('policy-edit') && !followed ? editForm(policy, outline) : readOnly(),
     kind === 'group' && verb !== 'add' && currentMembers(name),
   );

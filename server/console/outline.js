@@ -13,12 +13,18 @@ export function outlineOf({main, files}) {
   return query('policy-draft', {main, files}, {live: false});
 }
 
-// Likewise for only those rules that decide in a result of policy-diff, with their groups.
-export function outlineOfChanges({main, files}, {changes}) {
-  const rules = [...new Set(changes.flatMap(({before, after}) => [before.rule, after.rule]))];
-  if (!rules.length) return {result: {tiers: [], groups: []}};
-  return query('policy-draft', {main, files, find: {rules}}, {live: false});
+// Likewise for only the rules with these names, and their groups.
+export function outlineOfRules({main, files}, names) {
+  if (!names.length) return {result: {tiers: [], groups: []}};
+  return query('policy-draft', {main, files, find: {rules: [...new Set(names)]}}, {live: false});
 }
+
+// Likewise for the rules that decide in a result of policy-diff.
+export const outlineOfChanges = (policy, {changes}) =>
+  outlineOfRules(
+    policy,
+    changes.flatMap(({before, after}) => [before.rule, after.rule]),
+  );
 
 // Returns the files after one change of policy-draft. Throws if the server refuses it.
 export async function changedFiles({main, files}, change) {

@@ -4,8 +4,8 @@ import {blocksTab} from './access.js';
 import {query} from './api.js';
 import {effects} from './effects.js';
 import {textDiff} from './lines.js';
-import {close, groupsTab, objectPanel, servicesTab} from './objects.js';
-import {outlineOf} from './outline.js';
+import {closeUnedited, groupsTab, objectPanel, servicesTab} from './objects.js';
+import {outlineOf, outlineOfChanges} from './outline.js';
 import {change, h} from './page.js';
 import {answer, badge, heading, isEditor, may, panel, table, tabs, to} from './parts.js';
 import {
@@ -99,7 +99,9 @@ function changeOf(generation, policy) {
     const sides = {before: row.previous, after: row.appliedAs ?? generation};
     const diff = query('policy-diff', sides, {live: false});
     return answer(query('policy-text', {generation: row.previous}, {live: false}), earlier => {
-      const [before, after] = [outlineOf(earlier), outlineOf(policy)];
+      const [before, after] = [earlier, policy].map(side =>
+        diff.result ? outlineOfChanges(side, diff.result) : {},
+      );
       const loading = diff.loading || before.loading || after.loading;
       return [
         answer({...diff, loading}, result => effects(result, before.result, after.result)),
@@ -165,7 +167,7 @@ const TABS = new Map(
 const OUTLINE_TABS = new Map(Object.entries({groups: groupsTab, services: servicesTab}));
 
 export function policyView(values, status) {
-  if (TABS.has(values.tab)) close();
+  if (TABS.has(values.tab)) closeUnedited();
   const [content, details] = TABS.has(values.tab)
     ? [TABS.get(values.tab)(values, status)]
     : outlineTab(OUTLINE_TABS.get(values.tab) ?? rulesTab, values);

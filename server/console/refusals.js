@@ -4,6 +4,12 @@
 /** @type {[RegExp, string][]} */
 const REWORDINGS = [
   [/(?:try it with --confirm \w+, or )give --force=lockout/g, 'try it with a countdown'],
+  [/run `policy rollback --part (\S+) \d+`/g, 'roll back the part of $1 under History'],
+  [/`policy rollback --part \S+` acts on it/g, 'History has its own rows for it'],
+  [/`policy edit (\S+)`, or replace the part with `[^`]*`/g, 'the file /dfw-tenant/$1 under Text'],
+  [/; `--tag \+K=V`, or "tag_changes", keeps the others/g, ''],
+  [/`vport set \S+ --mode enforce --confirm \w+` begins a commit-confirm/g, 'press "Enforce…"'],
+  [/add the feed again with --except/g, 'the feed needs an exception for it'],
   [/[;,:] (?:or |[^;,:\n]*, )?(?:give |add )?--force=[^;\n]*/g, ''],
   [/ \(--before \S+\)| with --except| with --base \d+|, which --dry-run --force lists/g, ''],
   [/(?:run )?`dfwctl policy confirm[^`]*`/g, 'press "Confirm"'],
@@ -11,6 +17,8 @@ const REWORDINGS = [
   [/add --confirm/g, 'choose a countdown'],
   [/(?:run )?`dfwctl unquarantine ([^`]+)`/g, 'press "Release" on the page of $1'],
   [/(?:with |of )`dfwctl policy (?:diff|history)[^`]*`/g, 'under History'],
+  [/see `dfwctl policy history`/g, 'see History'],
+  [/see `policy check`/g, 'see Text'],
   [/(?<=^|\s)\S*?([^\s/:]+\.dfw|(?<=\/)[^\s/:]+):(\d+)(?::\d+)?: /gm, '$1, line $2: '],
 ];
 

@@ -7,6 +7,7 @@ import {mergeFiles, sameFiles, textDiff} from './lines.js';
 import {changedFiles, outlineOfChanges} from './outline.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
+import {inOwnWords} from './refusals.js';
 import {fetchSuggestion, suggestionControls} from './suggestion.js';
 import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
 import {count, findingText, number, service, time, userName} from './words.js';
@@ -260,12 +261,18 @@ function failedAssertions(policy, options) {
   );
 }
 
+// A refused trial would leave the user without a button. The rollback itself makes these checks.
+const TRIAL = {
+  dry_run: true,
+  force: ['lost-denial', 'void-denial', 'tenant-part', 'other-hosts', 'empty-policy'],
+};
+
 // Compares a policy with the active one, and then shows next(), the controls that activate it.
 // A policy from the history also has the arguments of its `rollback`.
 export function review(policy, next, rollback) {
   return answer(activePolicy(), active => {
     const options = {live: false, version: [active.generation, active.went_back_to]};
-    const tried = rollback && query('policy-rollback', {...rollback, dry_run: true}, options);
+    const tried = rollback && query('policy-rollback', {...rollback, ...TRIAL}, options);
     const diff = tried
       ? {...tried, result: tried.result?.diff}
       : query('policy-diff', {after: texts(policy)}, options);
@@ -303,7 +310,7 @@ export function applied({result, missing}) {
   return (
     `Generation ${result.generation} is active` +
     (result.hosts ? ` on ${count(result.hosts.length, 'host')}.` : '.') +
-    (result.warnings ?? []).map(text => ` Warning: ${text}.`).join('')
+    (result.warnings ?? []).map(text => ` Warning: ${inOwnWords(text)}.`).join('')
   );
 }
 
@@ -453,8 +460,8 @@ function draftSteps(check, status) {
   // A draft that is made from an unconfirmed text must not bring it back after its deadline.
   const countdown = status?.confirm_left_s ? (status.unconfirmed ?? status.generation) : null;
   const edited = {...texts(draft), base: draft.base, countdown};
-  if (reviewed === draft && check.loading) return answer(check);
-  if (reviewed === draft && check.result?.valid)
+  // The comparison does not wait for the check, since it fails for an invalid policy, too.
+  if (reviewed === draft && (check.loading || check.result?.valid))
     return review(draft, () =>
       applyForm('Apply', 'policy-edit', edited, {
         done: () => reset(null),
@@ -537,11 +544,11 @@ export function reviewTab(values, status) {
     may('policy-lint') &&
     check.result?.valid &&
     query('policy-lint', {policy: texts(draft)}, {live: false});
-  return answer(check, result => [
+  return [
     draft.merged && note('warn', MERGED),
-    remarkList(remarksOf(result, lint?.result), {...values, tab: 'edit'}),
+    remarkList(remarksOf(check.result, lint?.result), {...values, tab: 'edit'}),
     draftSteps(check, status),
-  ]);
+  ];
 }
 
 function stageReport({staged_at: since, decided, missed, differences}) {

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 // The rule table. It shows the draft if there is one, with the hits of the active policy.
 import {act, query} from './api.js';
-import {addButton, close, isOpen, openObject} from './objects.js';
+import {addButton, closeUnedited, isOpen, openObject} from './objects.js';
 import {chips, comparisons, outlineOf, ruleText, rulesByName} from './outline.js';
 import {h, redraw} from './page.js';
 import {
@@ -48,7 +48,7 @@ const sideOf = (row, target) => (row.order < target.order ? 'after' : 'before');
 
 async function move(policy, row, target) {
   if (!target || target.id === row.id) return;
-  close();
+  closeUnedited();
   await act(() =>
     changeDraft(policy, {
       verb: 'move',
@@ -96,7 +96,7 @@ const reordering = (policy, row, rows) => ({
 function enableSwitch(policy, row) {
   const onClick = event => {
     event.preventDefault();
-    close();
+    closeUnedited();
     act(() =>
       changeDraft(policy, {
         verb: 'replace',

@@ -8,7 +8,7 @@ import {changeVms, previewEnforcing, readinessTab} from './enforce.js';
 import {hostStatus} from './fleet.js';
 import {activeFlows, dropTable, tracePanel} from './flows.js';
 import {form, textInput} from './forms.js';
-import {chips, outlineOf, rulesByName} from './outline.js';
+import {chips, outlineOfChanges, outlineOfRules, rulesByName} from './outline.js';
 import {change, h, redraw} from './page.js';
 import {
   action,
@@ -91,17 +91,18 @@ addEventListener('hashchange', deselect);
 function tagPreview({vports, key, value}) {
   const names = vports.map(vport => vport.name);
   const settings = {tag_changes: {[key]: value}};
-  const apply = () => {
+  const apply = async () => {
     proposal = null;
+    const text = await changeVms(vports, settings);
     typed.tag = '';
-    return changeVms(vports, settings);
+    return text;
   };
   const diff =
     !isEditor() &&
     query('policy-diff', {after: 'active', retagged: names, ...settings}, {live: false});
   const show = result =>
     answer(activePolicy(), policy =>
-      answer(outlineOf(policy), outline => [
+      answer(outlineOfChanges(policy, result), outline => [
         effects(result, outline, outline),
         result.past?.length > 0 && pastLosses(result),
       ]),
@@ -239,9 +240,10 @@ function quarantine(vport, nics) {
 // Removes the operator's value, so that the platform's is in force.
 async function handBack(vm, {setting, vport}) {
   const tag = setting.match(/^tags\.(.*)/)?.[1];
-  if (tag) await call('vm-set', {name: vm.id, tag_changes: {[tag]: null}});
-  else if (setting in vm) await call('vm-set', {vms: [{name: vm.id, [setting]: ''}]});
-  else await call('vport-set', {name: vport, nic: true, [setting]: []});
+  const target = {name: vm.id, base: vm.version};
+  if (tag) await call('vm-set', {...target, tag_changes: {[tag]: null}});
+  else if (setting in vm) await call('vm-set', {vms: [{...target, [setting]: ''}]});
+  else await call('vport-set', {...target, name: vport, nic: true, [setting]: []});
   return `${vm.name} follows its platform in ${settingName(setting)} again.`;
 }
 
@@ -285,7 +287,9 @@ function overrideNote(vm, vport) {
 
 function vmRules(name) {
   const policy = activePolicy().result;
-  const rules = rulesByName(policy && outlineOf(policy).result);
+  const listing = query('rules', {vport: name});
+  const names = listing.result?.map(row => row.name) ?? [];
+  const rules = rulesByName(policy && outlineOfRules(policy, names).result);
   // Built-in rules are not in the outline, so they are shown as text.
   const cell = part => row =>
     (row.default || rules.has(row.name)) && chips(rules.get(row.name)?.[part]);
@@ -300,7 +304,7 @@ function vmRules(name) {
     Action: row => badge(row.action),
     '#Packets': row => number(row.packets),
   };
-  return answer(query('rules', {vport: name}), rows =>
+  return answer(listing, rows =>
     Object.entries({in: 'Inbound', out: 'Outbound'}).map(([direction, title]) => {
       const own = rows.filter(row => row.direction === direction);
       return [h('h2', title), table(own, columns, {limit: most()}), more(own.length, 'first')];
@@ -341,10 +345,11 @@ function vmControls(vport, listed) {
   ];
 }
 
-function pinButton({name, type, learned_ips: learned}) {
+function pinButton(vport) {
+  const {name, type, learned_ips: learned} = vport;
   const pin = () =>
     confirm(`Pin ${some(learned, 4)}? By default, ${name} then learns no other address.`) &&
-    changeVms([{name}], {learning: 'off'});
+    changeVms([vport], {learning: 'off'});
   return (
     may('vm-set') &&
     !isEditor() &&
