@@ -140,12 +140,23 @@ stale_rollback() {
         changes_nothing "Roll back to" "in the meantime" && in_policy urgent
 }
 it "a rollback is refused if the policy has changed since its review" stale_rollback
-drifted_rollback() {
-    reviews_rollback $(($(generation) - 2)) &&
-        changes_nothing "Roll back to" "would also take these denials away" &&
-        picture drift && press "Do it anyway" && shows "is active" .outcome && lacks urgent
+shows_denial() {
+    reviews_rollback $(($(generation) - 2)) && shows "urgent: drop" ".review del" &&
+        press "Roll back to" && shows "is active" .outcome && lacks urgent
 }
-it "one that would take a colleague's denial away is made only after a question" drifted_rollback
+it "a new review shows the denial that the rollback takes away" shows_denial
+over_tenant() {
+    local earlier eve
+    { ctl_on a policy show &&
+        echo 'tier front applied-to tag app=web { old: allow in service tcp 7301 }'; } |
+        apply_on a --wait 60 && earlier=$(generation) && bob_edits s/7301/7302/ &&
+        eve=$(ctl_on a token add eve --role editor --tier front) &&
+        DFW_TOKEN=$eve saying desk "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" \
+            rule add --tier front allow in service tcp 7303 || return 1
+    reviews_rollback "$earlier" && changes_nothing "Roll back to" "part of front under History" &&
+        picture tenant-part && press "Do it anyway" && shows "is active" .outcome && in_policy 7303
+}
+it "a rollback that a check refuses has its review, and is made after a question" over_tenant
 slow_matrix() {
     view matrix && holds "calls('status') > 1 && !the('.stale') && withhold(/report/)" &&
         bob rule add allow in service tcp 7016 && shows Proving .stale
@@ -207,9 +218,6 @@ sentences() {
             !cell.querySelector('.diff') && /--force|base|null|undefined|_/.test(cell.textContent))"
 }
 it "the audit log tells all that in words" sentences
-as_editor() {
-    { ctl_on a policy show && echo 'tier front applied-to tag app=web { }'; } |
-        apply_on a --wait 60 && log_in_anew eve --role editor --tier front && stale_tag front-env one two
-}
+as_editor() { log_in_anew eve --role editor --tier front && stale_tag front-env one two; }
 it "an editor's change of a tag has a base, too" as_editor
 it "the page has had no errors" no_errors

@@ -262,10 +262,7 @@ function failedAssertions(policy, options) {
 }
 
 // A refused trial would leave the user without a button. The rollback itself makes these checks.
-const TRIAL = {
-  dry_run: true,
-  force: ['lost-denial', 'void-denial', 'tenant-part', 'other-hosts', 'empty-policy'],
-};
+const TRIAL = {dry_run: true, force: ['lost-denial', 'void-denial', 'tenant-part', 'other-hosts']};
 
 // Compares a policy with the active one, and then shows next(), the controls that activate it.
 // A policy from the history also has the arguments of its `rollback`.
