@@ -538,7 +538,8 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 	if (cluster->clone_of)
 		add_problem(here, PROBLEM_CLONE, "it is a clone of the machine at %s",
 			    cluster->clone_of);
-	if (etcd && !etcd->reachable)
+	/* A full etcd still answers reads, but elects nobody. */
+	if (etcd && (!etcd->reachable || (!etcd->elected && etcd->error[0])))
 		add_problem(here, PROBLEM_ETCD,
 			    "etcd is out of service, so the policy cannot change: %s", etcd->error);
 	list_for_each (one, &cluster->forks)

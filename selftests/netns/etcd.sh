@@ -64,6 +64,24 @@ wiped() {
 }
 it "an etcd that has lost its data costs no policy" wiped
 
+is_filled() { ! head -c 200000 /dev/zero | etcdctl put /other/filler >/dev/null 2>&1; }
+status_says() { [[ $(ctl_on a status) =~ $1 ]]; }
+full() {
+    etcd_down && ETCD_QUOTA_BACKEND_BYTES=$((2 << 20)) etcd_up && until_true 60 is_filled &&
+        etcdctl del "$KEY" >/dev/null || return 1
+    until_true 90 status_says "etcd.*database space exceeded" ||
+        because "$(ctl_on a status)" || return 1
+    policy 7003 >"$TMP/policy.dfw"
+    refuses 1 "database space exceeded" ctl_on a policy apply "$TMP/policy.dfw" || return 1
+    {
+        etcdctl del /other/filler &&
+            etcdctl compact --physical "$(etcdctl get / -w json | jq .header.revision)" &&
+            etcdctl defrag && etcdctl alarm disarm
+    } >"$TMP/out" 2>&1 || because "etcd stays full: $(cat "$TMP/out")" || return 1
+    applies a
+}
+it "a full etcd is named as the cause, and the manual's steps end that" full
+
 users() {
     echo "dfw:secret" >"$TMP/password"
     {

@@ -41,6 +41,7 @@ struct etcd {
 	bool reachable;
 	int64_t since_ms;
 	char error[2 * ETCD_ERROR_LEN];
+	char refusal[2 * ETCD_ERROR_LEN]; /* etcd's answer to the campaign that has failed, or "" */
 
 	struct http_call *call; /* NULL: no request is under way */
 	etcd_answered *answered;
@@ -134,6 +135,8 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 	snprintf(reason, sizeof(reason), "%s%s", error.text,
 		 error.code == ETCD_EXHAUSTED ? "; if it is full, compact it" : "");
 	fail_over(etcd, reason);
+	if (etcd->campaigning)
+		memcpy(etcd->refusal, etcd->error, sizeof(etcd->refusal));
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */
@@ -195,9 +198,11 @@ static void on_key(struct etcd *etcd, const struct etcd_answer *answer)
 	}
 	etcd->failures = 0;
 	/* Keep the error of a failed campaign: reads still succeed if etcd is full, or this user
-	 * may not write. */
+	 * may not write. A dead endpoint must not hide that. */
 	if (!etcd->campaigning || key->lease)
-		etcd->error[0] = '\0';
+		etcd->error[0] = etcd->refusal[0] = '\0';
+	else if (etcd->refusal[0])
+		memcpy(etcd->error, etcd->refusal, sizeof(etcd->error));
 	etcd->token_worked = true;
 	etcd->poll_ms = etcd->now_ms + (etcd->own.lease ? RENEW_MS : etcd->interval_ms);
 }
