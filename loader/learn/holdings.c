@@ -545,11 +545,13 @@ static void compare_with_remote(const struct realised *realised, struct vport *v
 /* ---- Reviews --------------------------------------------------------------------------------- */
 
 /* Returns the bits of spec->pending whose time is over. */
-static uint32_t find_matured(struct vport *vport)
+static uint32_t find_matured(const struct learn *learn, struct vport *vport)
 {
 	const struct vport_spec *spec = vport->spec;
 	uint32_t matured = 0;
 
+	if (monotonic_ns() < learn->starting_ns)
+		return 0;
 	for (size_t i = 0; i < spec->nr_learned; i++)
 		if (spec->pending & 1U << i &&
 		    !is_within(find_kept(vport, &spec->learned[i])->learned_ns, PENDING_NS))
@@ -560,7 +562,7 @@ static uint32_t find_matured(struct vport *vport)
 /* Runs the vport's rounds of questions. Returns whether the vport must change. */
 static bool settle(struct learn *learn, struct vport *vport)
 {
-	bool changes = find_matured(vport) != 0;
+	bool changes = find_matured(learn, vport) != 0;
 
 	vport->is_unsettled = vport->spec->pending != 0;
 	for (size_t i = 0; i < vport->spec->nr_addresses; i++) {
@@ -625,7 +627,7 @@ void holdings_apply(struct learn *learn, struct wanted_vport *wanted)
 
 	if (spec_is_host(vport->spec))
 		return;
-	matured = find_matured(vport);
+	matured = find_matured(learn, vport);
 	if (matured)
 		wanted_change(wanted)->pending &= ~matured;
 	for (size_t i = 0; i < vport->spec->nr_learned; i++) {

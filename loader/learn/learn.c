@@ -6,6 +6,7 @@
 
 #include "common/base/addr.h"
 #include "common/base/log.h"
+#include "libdfw/model/state_file.h"
 #include "libdfw/model/vports/machines.h"
 #include "libdfw/pins/view_pins.h"
 #include "loader/learn/carrier.h"
@@ -19,7 +20,8 @@
 #include "loader/learn/vouchers.h"
 #include "loader/realise/save.h"
 
-#define WAIT_NS (10 * SECOND_NS) /* pause after a failure, since each try compiles the policy */
+#define STARTING_NS (3 * SECOND_NS)
+#define WAIT_NS	    (10 * SECOND_NS) /* pause after a failure, since each try compiles the policy */
 
 void learn_open(struct learn *learn)
 {
@@ -156,6 +158,16 @@ static void renew_refusals(struct learn *learn)
 
 	if (r < 0)
 		log_errno(r, "cannot read which addresses were refused before dfwd's start");
+}
+
+static void begin_learning(struct learn *learn)
+{
+	char path[PATH_MAX];
+
+	renew_refusals(learn);
+	state_dir_path(learn->realised->instance, CONTROL_CLUSTER_FILE, path);
+	if (access(path, F_OK) == 0)
+		learn->starting_ns = monotonic_ns() + STARTING_NS;
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
@@ -372,7 +384,7 @@ bool learn_tick(struct learn *learn)
 	const bool is_new_second = now >= learn->tick_ns;
 
 	if (!learn->tick_ns)
-		renew_refusals(learn);
+		begin_learning(learn);
 	carrier_tick(learn);
 	vouchers_tick(learn, is_new_second);
 	if (now >= learn->wait_ns)

@@ -114,6 +114,9 @@ struct learn {
 	} seek;
 	uint64_t wait_ns; /* after a failed table update, learning pauses until this time */
 	uint64_t tick_ns;
+	/* In a cluster: until this time after dfwd's start, dfwsyncd may not be connected yet, or
+	 * still be telling the other hosts of all vports. */
+	uint64_t starting_ns;
 	uint64_t compared_ns; /* when the learned addresses were last compared with other hosts' */
 	uint32_t revision;    /* the active one at that time */
 };

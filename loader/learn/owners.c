@@ -275,7 +275,8 @@ struct claim_decision owners_decide(struct learn *learn, struct wanted *wanted,
 		spec_vouch(wanted_change(candidate), &claim->address);
 	for (; learner; learner = next_learner(wanted, candidate, claim, learner))
 		spec_forget(wanted_change(learner), &claim->address);
-	if (*learn->cluster_member && vport->config.flags & DFW_VPORT_LEARNS_FIRST)
+	if ((*learn->cluster_member || monotonic_ns() < learn->starting_ns) &&
+	    vport->config.flags & DFW_VPORT_LEARNS_FIRST)
 		wanted_change(candidate)->pending |= 1U << (candidate->spec->nr_learned - 1);
 	/* Make room in time, so that the next temporary address need not wait for it. */
 	if (!has_space(learn, vport, candidate->spec))

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/base/addr.h"
 #include "loader/realise/restore.h"
 #include "common/base/file.h"
 #include "loader/realise/hits.h"
@@ -135,12 +136,28 @@ static bool hits_pin_is_active(const struct realised *realised, const struct vpo
 	return pinned >= 0 && is_active(realised, &realised->object->hits, vport->slot, pinned);
 }
 
+/* Only the kernel knows which learned addresses had to wait for the other hosts. */
+static void restore_pending(struct vport *vport)
+{
+	const struct dfw_vport_config *config = &vport->config;
+	struct vport_spec *spec = vport->spec;
+
+	for (uint32_t i = 0; i < config->nr_addresses; i++) {
+		if (!(config->address_flags[i] & DFW_ADDRESS_PENDING))
+			continue;
+		for (size_t k = 0; k < spec->nr_learned; k++)
+			if (addr_listed(&spec->learned[k], 1, &config->addresses[i]))
+				spec->pending |= 1U << k;
+	}
+}
+
 static int restore_vport(struct realised *realised, struct found *found, struct vport *vport)
 {
 	int r = read_found_rules(realised->object, found, &vport->config, &vport->rules);
 
 	if (r < 0)
 		return fail_errno(r, "vport %s: cannot read its rules", vport->spec->name);
+	restore_pending(vport);
 	for (int i = 0; i < DFW_DIRECTIONS && vport->config.hits_count; i++)
 		vport->actions[i] = found->rulesets[vport->config.ruleset[i]].actions;
 	if (found->pin_is_active[vport->slot] &&

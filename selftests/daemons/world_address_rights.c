@@ -290,6 +290,19 @@ static void test_later_rules(void)
 		CHECK(!takes_briefly(cyd, 90));
 		live(CONFLICT_MS);
 	}
+	TEST("a new address waits for the other hosts also if dfwd crashes meanwhile")
+	{
+		CHECK(applies_rules(RULES "drop from tag is=cyd service tcp 9\n"));
+		live(CONFLICT_MS);
+		firsts[91] = cyd;
+		announce(cyd, 91);
+		live(600);
+		CHECK(restarts(cyd));
+		live(1000);
+		CHECK(!may_send(cyd, 91) && may_send(cyd, 4));
+		live(FAILOVER_MS);
+		CHECK(belongs_to(91, CYD) && applies_rules(RULES));
+	}
 	TEST("what vouches for an address migrates with it")
 	{
 		const struct nic solo = {.host = 2, .tap = 4};

@@ -131,7 +131,8 @@ it "an address that was refused at the limit is learned once there is room" afte
 # Host a misses the gossip, and the repair is too large for a datagram.
 misses_changes() {
     syncd_end_on a TERM && sed -i 's/env=test/env=lab/' "$TMP/vports-b" &&
-        ctl_on b --local vport apply "$TMP/vports-b" >"$TMP/out" && syncd_end_on b TERM &&
+        ctl_on b --local vport apply "$TMP/vports-b" --force=lost-denial >"$TMP/out" &&
+        syncd_end_on b TERM &&
         on a nft 'table ip silence { chain in { type filter hook input priority 0
             tcp dport 7473 drop; }; }' && syncd_on b && nap 5 && syncd_on a && cluster_whole
 }
