@@ -9,6 +9,7 @@
 #include "common/base/dict.h"
 #include "common/base/hash_table.h"
 #include "common/base/log.h"
+#include "common/base/word_list.h"
 #include "libdfw/model/vports/tag_syntax.h"
 #include "libdfw/model/vports/vport.h"
 #include "policy/language/model.h"
@@ -228,6 +229,24 @@ static int read_asset_addresses(struct asset_reader *reader, const char *column,
 	return r;
 }
 
+static int read_asset_macs(struct asset_reader *reader, const char *column, struct asset *asset)
+{
+	struct asset_cell cell;
+	const int r = read_asset_cell(reader, column, &cell);
+	const struct string_list texts = split_values(reader->arena, &cell.values, ",; \r\n");
+	uint8_t mac[6];
+
+	if (r < 0)
+		return r;
+	list_for_each (text, &texts) {
+		if (mac_parse(*text, mac) < 0)
+			return refuse_row(reader, "\"%.64s\" is not a MAC", *text);
+		string_list_add(reader->arena, &asset->macs,
+				mac_format(mac, arena_alloc(reader->arena, MAC_TEXT_LEN)));
+	}
+	return 0;
+}
+
 /* ---- Tags ------------------------------------------------------------------------------------ */
 
 /* An empty value removes the tag. */
@@ -322,9 +341,16 @@ static int read_plain_column(struct asset_reader *reader, const char *column, st
 	if (!reader->columns->network && is_column("network", column))
 		return read_single_cell(reader, column, &asset->network);
 	if (is_column("nics", column) && json_is_array(value)) {
-		asset->is_from_hypervisor = true;
-		return 0;
+		asset->is_from_hypervisor = asset->has_all_tags = true;
+		return read_asset_macs(reader, "nics.mac", asset);
 	}
+	if (is_column("macs", column) && json_is_array(value))
+		return read_asset_macs(reader, column, asset);
+	/* `machine list -j` also tells a machine's state. */
+	if (json_is_array(json_object_get(reader->row->cells, "ips")) &&
+	    json_is_array(json_object_get(reader->row->cells, "macs")) &&
+	    word_listed("wave guest conflict", column))
+		return 0;
 	if (is_column("tags", column))
 		return read_whole_tags(reader, column, value, asset);
 	if (column[strspn(column, PLAIN_KEY)] || json_is_object(value))
@@ -353,6 +379,8 @@ static struct string_list wanted_columns(struct arena *arena, const struct asset
 	string_list_add(arena, &wanted, name_column(columns));
 	string_list_add(arena, &wanted, columns->network);
 	list_for_each (column, &columns->ips)
+		string_list_add(arena, &wanted, *column);
+	list_for_each (column, &columns->macs)
 		string_list_add(arena, &wanted, *column);
 	list_for_each (source, &columns->tags)
 		string_list_add(arena, &wanted, source->value);
@@ -400,6 +428,8 @@ static int read_asset(struct asset_reader *reader, const struct string_list *wan
 		r = read_single_cell(reader, columns->network, &asset->network);
 	for (size_t i = 0; i < columns->ips.nr && r == 0; i++)
 		r = read_asset_addresses(reader, columns->ips.items[i], asset);
+	for (size_t i = 0; i < columns->macs.nr && r == 0; i++)
+		r = read_asset_macs(reader, columns->macs.items[i], asset);
 	for (size_t i = 0; i < columns->tags.nr && r == 0; i++)
 		r = read_asset_tag(reader, &columns->tags.items[i], false, asset);
 	for (size_t i = 0; i < columns->lists.nr && r == 0; i++)
@@ -407,6 +437,7 @@ static int read_asset(struct asset_reader *reader, const struct string_list *wan
 	if (r == 0 && !columns->tags.nr && !columns->lists.nr && !reader->is_rvtools)
 		r = read_plain_columns(reader, wanted, asset);
 	asset->is_from_hypervisor |= reader->is_rvtools;
+	asset->has_only_primary_ip = reader->is_rvtools && !columns->macs.nr;
 	/* A hypervisor knows no address of a stopped VM, which still has those that it had. */
 	if (asset->is_from_hypervisor && !asset->ips.nr)
 		asset->has_ips = false;
@@ -466,6 +497,8 @@ static void join_nics(struct arena *arena, struct assets *assets)
 		}
 		list_for_each (ip, &asset->ips)
 			string_list_add(arena, &first->ips, *ip);
+		list_for_each (mac, &asset->macs)
+			string_list_add(arena, &first->macs, *mac);
 		first->has_ips |= asset->has_ips;
 	}
 	assets->nr = nr;

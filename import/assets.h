@@ -16,6 +16,7 @@ struct asset_columns {
 	struct string_map tags;	 /* by the key of a tag */
 	struct string_map lists; /* likewise, for columns with several values between commas */
 	struct string_list ips;
+	struct string_list macs;
 	const char *network;
 	/* Optional. A column that is a tag of its own name gets the case that the policy tests. */
 	const struct tag_spellings *spellings;
@@ -29,10 +30,13 @@ struct asset {
 	struct string_map tags; /* the value of an empty cell is NULL */
 	bool has_ips;		/* the row has a cell for addresses, perhaps an empty one */
 	struct string_list ips; /* without the lengths of their subnets */
-	const char *network;	/* NULL: the row has no such cell */
-	const char *uuid;	/* tells two VMs of one name apart; may be NULL */
+	struct string_list macs;
+	const char *network; /* NULL: the row has no such cell */
+	const char *uuid;    /* tells two VMs of one name apart; may be NULL */
 	/* It is a row of RVTools or of `import nsx`, and so may lack addresses. */
 	bool is_from_hypervisor;
+	bool has_all_tags;	  /* it is a row of `import nsx` */
+	bool has_only_primary_ip; /* it is a row of RVTools' vInfo */
 };
 
 struct assets {

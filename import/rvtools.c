@@ -6,6 +6,7 @@
 #include "import/nsx/spelling.h"
 
 #define NAME_COLUMN "VM"
+#define MAC_COLUMN  "Mac Address"
 
 /* Older versions have only the last of these. */
 static const char *const address_columns[] = {"Primary IP Address", "IPv4 Address", "IPv6 Address",
@@ -58,6 +59,8 @@ void rvtools_prepare(struct arena *arena, struct table_rows *rows, struct asset_
 	for (size_t i = 0; chooses_addresses && i < ARRAY_SIZE(address_columns); i++)
 		if (json_text(rows->items[0].cells, address_columns[i]))
 			*list_push(arena, &columns->ips) = address_columns[i];
+	if (!columns->macs.nr && json_text(rows->items[0].cells, MAC_COLUMN))
+		*list_push(arena, &columns->macs) = MAC_COLUMN;
 	list_for_each (row, rows) {
 		const char *name = json_text_or(row->cells, NAME_COLUMN, "");
 

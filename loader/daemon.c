@@ -50,6 +50,7 @@
 #include "loader/change/moves.h"
 #include "loader/change/policies.h"
 #include "loader/change/recovery.h"
+#include "loader/denials/blame.h"
 #include "loader/outside/machines.h"
 #include "loader/change/remote_vports.h"
 #include "loader/services/service_flows.h"
@@ -114,6 +115,12 @@ static void see(void *part, const struct event_view *view)
 		moves_seen(vports, vport);
 }
 
+static const char *blame(const void *editor, const struct vport *vport,
+			 const struct dfw_event *event)
+{
+	return blame_for_drop(editor, vport, event);
+}
+
 static const struct listener learning = {
 	.types = HEARS(DFW_EVENT_ADDRESS) | HEARS(DFW_EVENT_DROP) | HEARS(DFW_EVENT_VERDICT),
 	.take = learn_from_event,
@@ -139,7 +146,7 @@ static const struct listening *listeners_of(struct dfwd *d)
 	};
 	static struct listening kept[ARRAY_SIZE(table)];
 
-	drop_recorder = (struct drop_recorder){&d->vports, &d->realised.remote};
+	drop_recorder = (struct drop_recorder){&d->vports, &d->realised.remote, blame, &d->editor};
 	return memcpy(kept, table, sizeof(table));
 }
 

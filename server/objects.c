@@ -437,11 +437,15 @@ static int read_machine_object(struct arena *arena, const json_t *object,
 		return refuse_name(machine->name);
 	list_for_each (ip, &machine->ips)
 		*ip = machine_spell_address(arena, *ip);
+	list_for_each (mac, &machine->macs)
+		*mac = machine_spell_mac(arena, *mac);
 	if (!json_equal(object, arena_take_json(arena, record_encode(machine, machine))))
 		return fail(-EINVAL,
 			    "it would not read back as it was sent: leave out empty values, "
-			    "and write IPv6 addresses as RFC 5952 does");
+			    "write MACs in lower case, and IPv6 addresses as RFC 5952 does");
 	settings->ips = &machine->ips;
+	settings->macs = &machine->macs;
+	settings->wave = string_or(machine->wave, "");
 	settings->network = string_or(machine->network, "");
 	settings->tags = &machine->tags;
 	return 0;

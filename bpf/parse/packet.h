@@ -486,11 +486,9 @@ DFW_STEP int vport_owns_at(const struct dfw_vport_config *config, const struct d
 	}
 	if (high | low)
 		return 0;
-	if (bits && bits < DFW_ADDR_BITS)
+	if ((bits && bits < DFW_ADDR_BITS) || config->address_flags[i] & DFW_ADDRESS_OFFERED)
 		return config->address_flags[i] & DFW_ADDRESS_ONCE_USED ? OWNED_ONCE_USED
 									: OWNED_WITHIN;
-	if (config->address_flags[i] & DFW_ADDRESS_OFFERED)
-		return OWNED_ONCE_USED;
 	if (config->address_flags[i] & DFW_ADDRESS_LEARNED)
 		return OWNED_TOO | OWNED_LEARNED |
 		       (config->address_flags[i] & DFW_ADDRESS_PENDING ? OWNED_PENDING : 0);

@@ -33,7 +33,12 @@
 	X(machine_set)        \
 	X(machine_del)        \
 	X(machine_list)       \
-	X(machine_show)
+	X(machine_show)       \
+	X(wave_add)           \
+	X(wave_list)          \
+	X(wave_export)        \
+	X(wave_cancel)        \
+	X(wave_finish)
 
 #define UPLINK_COMMANDS(X) \
 	X(uplink_add)      \
@@ -145,18 +150,18 @@
 	X(version)       \
 	X(help)
 
-#define TOPICS(T)                                                                 \
-	T(status, "Health and audit", STATUS_COMMANDS)                            \
-	T(vport, "Vports", VPORT_COMMANDS)                                        \
-	T(inventory, "VMs, inventories and machines outside", INVENTORY_COMMANDS) \
-	T(uplink, "Uplinks", UPLINK_COMMANDS)                                     \
-	T(guard, "Guards of bridges and routed devices", GUARD_COMMANDS)          \
-	T(group, "Groups, blocks and quarantine", GROUP_COMMANDS)                 \
-	T(policy, "Policy and rules", POLICY_COMMANDS)                            \
-	T(traffic, "Flows, drops and traces", TRAFFIC_COMMANDS)                   \
-	T(api, "API server and access tokens", API_COMMANDS)                      \
-	T(cluster, "Cluster and replication", CLUSTER_COMMANDS)                   \
-	T(migrate, "Live migration", MIGRATE_COMMANDS)                            \
+#define TOPICS(T)                                                                        \
+	T(status, "Health and audit", STATUS_COMMANDS)                                   \
+	T(vport, "Vports", VPORT_COMMANDS)                                               \
+	T(inventory, "VMs, inventories, machines outside and waves", INVENTORY_COMMANDS) \
+	T(uplink, "Uplinks", UPLINK_COMMANDS)                                            \
+	T(guard, "Guards of bridges and routed devices", GUARD_COMMANDS)                 \
+	T(group, "Groups, blocks and quarantine", GROUP_COMMANDS)                        \
+	T(policy, "Policy and rules", POLICY_COMMANDS)                                   \
+	T(traffic, "Flows, drops and traces", TRAFFIC_COMMANDS)                          \
+	T(api, "API server and access tokens", API_COMMANDS)                             \
+	T(cluster, "Cluster and replication", CLUSTER_COMMANDS)                          \
+	T(migrate, "Live migration", MIGRATE_COMMANDS)                                   \
 	T(host, "Backup, shutdown, version and help", HOST_COMMANDS)
 
 #define DECLARE(name)			     extern const struct command name##_command;

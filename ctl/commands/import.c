@@ -11,6 +11,7 @@
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
+#include "ctl/commands/import.h"
 #include "common/base/file.h"
 #include "import/netns.h"
 #include "import/nsx/inventory.h"
@@ -134,6 +135,11 @@ static int read_json_files(struct firewall *firewall, const struct import_format
 		if (format->read_json(firewall, files[n], roots[n]) < 0)
 			return -EINVAL;
 	return 0;
+}
+
+int import_read_nsx(struct firewall *firewall, const char *const *files, size_t nr)
+{
+	return read_json_files(firewall, find_format("nsx"), files, nr);
 }
 
 static int read_files(struct firewall *firewall, const struct invocation *call)
@@ -314,7 +320,7 @@ static int write_through(const char *path, const char *text)
 	return write_all(fd, text, strlen(text));
 }
 
-static bool written(const char *file, const char *text)
+bool import_written(const char *file, const char *text)
 {
 	const int r = private_file_is_special(file) ? write_through(file, text)
 						    : private_file_write(file, text);
@@ -331,7 +337,7 @@ static bool inventory_written(struct firewall *firewall)
 
 	if (!text)
 		print_error("--inventory: give the list of VMs as a file, too");
-	return text && written(firewall->inventory, text);
+	return text && import_written(firewall->inventory, text);
 }
 
 static struct verification *verify_policy(struct firewall *firewall, const char *policy)
@@ -352,11 +358,11 @@ static enum exit_status write_result(const struct invocation *call, struct firew
 		return input_error(
 			"%s: is not a regular file, but long sets go into files beside it", file);
 	for (size_t i = 0; text && i < firewall->lists.nr; i++)
-		if (!written(firewall->lists.items[i].file, firewall->lists.items[i].text))
+		if (!import_written(firewall->lists.items[i].file, firewall->lists.items[i].text))
 			return EXIT_FAILED;
 	if (text && firewall->inventory && !inventory_written(firewall))
 		return EXIT_FAILED;
-	if (text && file && !written(file, text))
+	if (text && file && !import_written(file, text))
 		return EXIT_FAILED;
 	if (!call->json) {
 		print_verified(verified);

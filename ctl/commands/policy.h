@@ -32,8 +32,11 @@
 	FORCE_OPTION(CHECK_ASSERTION | CHECK_EMPTY_POLICY | CHECK_TENANT_PART | CHECK_OTHER_HOSTS, \
 		     CHECK_LOCKOUT | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL | CHECK_VOID_DENIAL)
 
-#define VPORTS_OPTION \
-	FILE_OPTION("--vports", "take the vports from a file of `vport apply`, and ask no daemon")
+#define VPORTS_OPTIONS                                                                  \
+	FILE_OPTION("--vports",                                                         \
+		    "take the vports from a file of `vport apply`, and ask no daemon"), \
+		FILE_OPTION("--inventory",                                              \
+			    "likewise, tags and machines outside from a file of `vm import`")
 
 #define DRY_RUN_OPTION                                                                  \
 	{.name = "--dry-run",                                                           \
@@ -52,7 +55,7 @@ void policy_status_lines(struct table *table, uint32_t generation, int64_t confi
 /* Sets *choice to the policy that `name` stands for: "active", a version number (generation), or a
  * file. Prints the errors in a file. */
 enum exit_status choose_policy(struct arena *arena, const char *name, struct policy_choice *choice);
-/* Reads the file of --vports, if that is given. Prints any error. */
+/* Reads the files of --vports and --inventory, if any is given. Prints any error. */
 enum exit_status read_given_vports(const struct invocation *call, struct arena *arena,
 				   struct vport_document_list **vports);
 /* After an analysis of files has failed, says how to run it without dfwd. */

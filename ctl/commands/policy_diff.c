@@ -9,6 +9,7 @@
 #include "ctl/cli/columns.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/policy.h"
+#include "ctl/commands/vports/inventory_file.h"
 #include "ctl/commands/vports/vport.h"
 
 #define MAX_NAMES 8 /* maximum number of vport or host names on a line; -j lists all */
@@ -31,14 +32,20 @@ enum exit_status choose_policy(struct arena *arena, const char *name, struct pol
 enum exit_status read_given_vports(const struct invocation *call, struct arena *arena,
 				   struct vport_document_list **vports)
 {
-	enum exit_status status;
+	const char *inventory = given_value(call, "--inventory");
+	enum exit_status status = EXIT_DONE;
 	json_t *json = NULL;
 
-	if (!given(call, "--vports"))
+	if (given(call, "--vports"))
+		status = vports_read_file(given_value(call, "--vports"), &json);
+	else if (inventory)
+		json = must_have(json_array());
+	else
 		return EXIT_DONE;
-	status = vports_read_file(given_value(call, "--vports"), &json);
 	if (json)
 		arena_take_json(arena, json);
+	if (status == EXIT_DONE && inventory)
+		status = inventory_file_join(arena, inventory, json);
 	if (status != EXIT_DONE)
 		return status;
 	if (record_decode(optional_vport_document_list, json, arena, vports) < 0)
@@ -387,7 +394,7 @@ static enum exit_status run_policy_diff(const struct invocation *call)
 }
 
 static const struct option_spec policy_diff_options[] = {
-	VPORTS_OPTION, {.name = "--exit-code", .help = "exit with 1 if there is a difference"}};
+	VPORTS_OPTIONS, {.name = "--exit-code", .help = "exit with 1 if there is a difference"}};
 
 #define POLICY_SIDE(letter)                                           \
 	{.name = (letter),                                            \
@@ -627,7 +634,7 @@ static enum exit_status run_policy_lint(const struct invocation *call)
 }
 
 static const struct option_spec policy_lint_options[] = {
-	VPORTS_OPTION, {.name = "--exit-code", .help = "exit with 1 if there is a finding"}};
+	VPORTS_OPTIONS, {.name = "--exit-code", .help = "exit with 1 if there is a finding"}};
 
 const struct command policy_lint_command = {
 	.name = "policy lint",

@@ -52,7 +52,7 @@ static enum exit_status run_policy_test(const struct invocation *call)
 }
 
 static const struct option_spec policy_test_options[] = {
-	VPORTS_OPTION,
+	VPORTS_OPTIONS,
 	{.name = "--strict", .help = "also exit with 1 if an assertion is unproven"},
 };
 

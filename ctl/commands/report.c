@@ -80,7 +80,7 @@ static const struct option_spec report_options[] = {
 	SINCE_OPTION,
 	VALUE_OPTION("--output", "FILE", check_file, "write the page to this file", .letter = 'o',
 		     .completion = COMPLETE_FILE),
-	VPORTS_OPTION,
+	VPORTS_OPTIONS,
 };
 
 const struct command report_command = {

@@ -204,8 +204,8 @@ static enum exit_status run_trace(const struct invocation *call)
 		return status;
 	if (arguments.service)
 		arguments.service = service_given(call, &arena);
-	if (given(call, "--policy") || given(call, "--vports") || is_set_of_ends(arguments.from) ||
-	    is_set_of_ends(arguments.to))
+	if (given(call, "--policy") || given(call, "--vports") || given(call, "--inventory") ||
+	    is_set_of_ends(arguments.from) || is_set_of_ends(arguments.to))
 		return trace_by_policy(call, arguments.service);
 	if (given(call, "--pcap"))
 		return trace_capture(call, &arena, arguments);
@@ -237,7 +237,7 @@ static const struct option_spec trace_options[] = {
 	VALUE_OPTION("--policy", "POLICY", check_policy,
 		     "ask only the rules of a file, a generation or \"active\"",
 		     .completion = COMPLETE_FILE),
-	VPORTS_OPTION,
+	VPORTS_OPTIONS,
 	{.name = "--exit-code", .help = "exit with 1 if a packet is dropped or rejected"},
 	FILE_OPTION(
 		"--pcap",

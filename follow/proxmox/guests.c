@@ -10,6 +10,7 @@
 #include "follow/proxmox/pve.h"
 #include "import/netdb_names.h"
 #include "policy/analyse/tenant_values.h"
+#include "policy/machine_tags.h"
 #include "common/system/device_name.h"
 #include "common/system/sandbox.h"
 
@@ -366,6 +367,16 @@ static void set_spoof_guard(const struct guest_reader *reader, const struct nic_
 	settings->profile = pve_profile_name(reader->arena, &options, guards_addresses);
 }
 
+/* A VM that has moved in was under the policy's default. It stays so, rather than being allowed
+ * everything, unless its firewall is on. */
+static json_t *nic_selector(const char *id, bool filtered)
+{
+	if (filtered)
+		return json_pack("{s:o}", "tag", pve_tag_is(FOLLOW_ID_TAG, id));
+	return json_pack("{s:{s:[o, o]}}", "tag", "and", pve_tag_is(FOLLOW_ID_TAG, id),
+			 pve_tag_lacks(MACHINE_TAG));
+}
+
 /* Adds the NIC's firewall rules to the guest's policy, and picks the vport profile for its firewall
  * options. Returns whether Proxmox VE leaves the NIC unfiltered. */
 static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport *vport,
@@ -403,7 +414,7 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 		tags_add(reader->arena, settings->tags, PVE_GATEWAY_TAG,
 			 option(reader, net, "bridge"));
 	pve_add_import(reader->arena, reader->object, &job.import,
-		       json_pack("{s:o}", "tag", pve_tag_is(FOLLOW_ID_TAG, vport->id)), vport->id,
+		       nic_selector(vport->id, options.filtered), vport->id,
 		       options.filtered ? PVE_TRACKED : PVE_OPEN,
 		       options.ips ? cluster->inspector : NULL);
 	return !options.filtered;

@@ -257,5 +257,7 @@ const char *pve_profile_name(struct arena *arena, const struct proxmox_nic *nic,
 			     bool guards_addresses);
 /* Returns a test of a tag in the JSON form of the policy. */
 json_t *pve_tag_is(const char *key, const char *value);
+/* Returns the tag expression for vports that lack the key. */
+json_t *pve_tag_lacks(const char *key);
 
 #endif

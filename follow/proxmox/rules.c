@@ -11,6 +11,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/policy/bundle.h"
 #include "follow/proxmox/pve.h"
+#include "policy/machine_tags.h"
 
 /* A NIC's firewall options, as bits. Each combination has its own vport profile. */
 enum { MACFILTER = 1, RADV = 2, DHCP = 4, IPFILTER = 8, PVE_PROFILES = 16 };
@@ -21,11 +22,18 @@ enum pve_order { ORDER_ROUTED = -2, ORDER_VNET };
 
 /* Returns an empty tier for Proxmox VE's vports. Quarantined vports are excluded, so that they need
  * no rule sets of their own in the datapath. */
+/* Returns an empty tier for the follower's vports, except those with the tag `exempt`, if any. */
+static json_t *pve_tier_except(const char *name, int order, const char *exempt)
+{
+	return json_pack("{s:s, s:i, s:[{s:{s:[o, o, o*]}}], s:[]}", "name", name, "order", order,
+			 "applied_to", "tag", "and", pve_tag_is(FOLLOW_TAG, "proxmox"),
+			 pve_tag_lacks(POLICY_QUARANTINE), exempt ? pve_tag_lacks(exempt) : NULL,
+			 "rules");
+}
+
 static json_t *pve_tier(const char *name, int order)
 {
-	return json_pack("{s:s, s:i, s:[{s:{s:[{s:s, s:s}, {s:{s:s}}]}}], s:[]}", "name", name,
-			 "order", order, "applied_to", "tag", "and", "key", FOLLOW_TAG, "value",
-			 "proxmox", "not", "key", POLICY_QUARANTINE, "rules");
+	return pve_tier_except(name, order, NULL);
 }
 
 static json_t *pve_policy_new(void)
@@ -37,6 +45,11 @@ static json_t *pve_policy_new(void)
 json_t *pve_tag_is(const char *key, const char *value)
 {
 	return json_pack("{s:s, s:s}", "key", key, "value", value);
+}
+
+json_t *pve_tag_lacks(const char *key)
+{
+	return json_pack("{s:{s:s}}", "not", "key", key);
 }
 
 /* Returns an object with this policy and fallback, and takes their references. Both may be NULL. */
@@ -611,8 +624,9 @@ struct follow_object *pve_common_object(struct arena *arena)
 	json_t *profiles =
 		json_pack("[o, {s:s, s:{s:b, s:b}}]", pve_profile(arena, &unfiltered, false),
 			  "name", PVE_NODE_PROFILE, "flags", "strict", false, "ip-options", true);
-	json_t *policy = json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
-				   pve_tier("proxmox-unknown", FOLLOW_LAST + 1));
+	json_t *policy =
+		json_pack("{s:o, s:[o]}", "profiles", profiles, "tiers",
+			  pve_tier_except("proxmox-unknown", FOLLOW_LAST + 1, MACHINE_TAG));
 
 	/* Define every combination of options, so that a vport never waits for its profile. */
 	for (int bits = 0; bits < PVE_PROFILES; bits++) {

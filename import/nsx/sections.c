@@ -3,6 +3,7 @@
  * tiers. Within a category the Global Manager's sections come first, then those of /infra, and then
  * the projects'. The default sections are last. */
 #include "import/nsx/inventory.h"
+#include "import/nsx/moved.h"
 #include "import/nsx/writer.h"
 #include "common/base/util.h"
 
@@ -336,6 +337,7 @@ bool write_nsx(struct firewall *firewall, struct document *document)
 	size_t last = 0, nr_rules = 0;
 	struct ranking sections;
 
+	nsx_forget_moved(firewall);
 	nsx_survey_vms(&writer);
 	sections = sections_in_order(&writer);
 	document_rules(document, "excluded", exclusion_rules(&writer), false);

@@ -8,6 +8,7 @@
 #include "import/nsx/export.h"
 
 /* The tags for what NSX knows of a VM beside its own tags. */
+#define NSX_TAG_PREFIX	 "nsx:"
 #define NSX_TAG_SEGMENT	 "nsx:segment"
 #define NSX_TAG_PROJECT	 "nsx:project"
 #define NSX_TAG_ID	 "nsx:id"

@@ -171,7 +171,7 @@ enum dfw_address_flag {
 		 * it. */
 	DFW_ADDRESS_ONCE_USED = 1 << 1,
 	DFW_ADDRESS_PENDING = 1 << 2, /* just learned: other hosts may not know it yet */
-	DFW_ADDRESS_OFFERED = 1 << 3, /* beside ONCE_USED: one that the VM may come to use */
+	DFW_ADDRESS_OFFERED = 1 << 3, /* one that the VM may come to use; it counts like a prefix */
 };
 
 struct dfw_vport_mac {

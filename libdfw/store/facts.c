@@ -111,11 +111,15 @@ static void list_index_keys(const struct facts *facts, struct string_set *keys)
 	_cleanup_arena_ struct arena arena = {};
 	const struct string_map ids = facts_below(&arena, facts, FACT_BOUND_ID);
 	const struct string_map nics = facts_below(&arena, facts, FACT_BOUND_NIC);
+	const struct string_map macs = facts_below(&arena, facts, FACT_MAC);
 	const uint32_t since = vm_record_of_facts(&arena, facts, NULL).since;
 	const char *machine = facts_value(facts, FACT_MACHINE);
 
 	if (machine)
 		string_set_add(keys, arena_printf(&arena, INDEX_MACHINE "%s", machine));
+	list_for_each (mac, &macs)
+		if (machine)
+			string_set_add(keys, arena_printf(&arena, INDEX_MAC "%s", mac->key));
 	list_for_each (id, &ids) {
 		string_set_add(keys, arena_printf(&arena, INDEX_VM_ID "%s", id->key));
 		string_set_add(keys, arena_printf(&arena, INDEX_VM_NAME "%s", id->value));

@@ -19,6 +19,7 @@
 #define INDEX_SINCE   "s " /* a VM's id, a space and the record's first version in 10 digits */
 #define INDEX_VM_NAME "v "
 #define INDEX_MACHINE "m " /* its name */
+#define INDEX_MAC     "a " /* a MAC of a machine */
 #define INDEX_PLAIN   "p " /* a host without the operator role that has written a fact */
 #define INDEX_LOST    "l"  /* a value has lost to another host's */
 

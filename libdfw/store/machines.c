@@ -1,8 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads and writes the machines outside in the inventory of state.db. */
 #include "libdfw/store/machines.h"
+#include "common/base/hash_table.h"
 #include "common/base/log.h"
 #include "libdfw/store/vports.h"
+#include "policy/machine_tags.h"
+
+#define SHARERS_MAX 16 /* of one MAC; replicas may have that of their original */
+
+RECORD_DEFINE(machine_guest, MACHINE_GUEST_FIELDS);
 
 int saved_machines_read(struct db *db, struct arena *arena, struct machine_list *list)
 {
@@ -38,6 +44,65 @@ struct machine *saved_machine(struct db *db, struct arena *arena, const char *na
 	if (id)
 		facts = saved_facts(db, arena, id);
 	return machine_of_facts(arena, &facts);
+}
+
+struct machine_list saved_machines_with_mac(struct db *db, struct arena *arena, const char *mac)
+{
+	const struct string_list ids =
+		saved_facts_find(db, arena, arena_printf(arena, INDEX_MAC "%s", mac), SHARERS_MAX);
+	struct machine_list machines = {};
+
+	list_for_each (id, &ids) {
+		const struct facts facts = saved_facts(db, arena, *id);
+		const struct machine *machine = machine_of_facts(arena, &facts);
+
+		if (machine)
+			*list_push(arena, &machines) = *machine;
+	}
+	return machines;
+}
+
+static void add_guest(struct arena *arena, struct hash_table *guests,
+		      const struct vport_cursor *cursor)
+{
+	const struct vport_spec *spec = cursor->spec;
+	const char *unannounced = tags_get(spec->tags, spec->nr_tags, UNANNOUNCED_TAG);
+	const char *name = string_or(unannounced, tags_get(spec->tags, spec->nr_tags, MACHINE_TAG));
+	struct machine_guest *guest;
+	struct vm_nic nic;
+
+	if (!name || cursor->liveness == LIVENESS_ENDED)
+		return;
+	guest = hash_table_add_name(arena, guests, arena_strdup(arena, name),
+				    arena_new(arena, struct machine_guest, 1));
+	if (guest->runs)
+		return;
+	nic = vm_nic_of_spec(arena, spec);
+	*guest = (struct machine_guest){.vm = nic.vm,
+					.id = nic.vm_id,
+					.runs = cursor->liveness > LIVENESS_VM_STOPPED,
+					.unannounced = unannounced != NULL};
+	if (cursor->host)
+		guest->host = arena_strdup(arena, cursor->host);
+}
+
+struct hash_table saved_machine_guests(struct db *db, struct arena *arena, const char *name)
+{
+	static const char *const keys[] = {MACHINE_TAG, UNANNOUNCED_TAG};
+	_cleanup_selection_ struct vport_selection selection = {};
+	_cleanup_cursor_ struct vport_cursor cursor = {};
+	struct hash_table guests = {};
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		if (name)
+			select_by_tag(&selection, arena_printf(arena, "%s=%s", keys[i], name));
+		else
+			select_by_tag_key(&selection, keys[i]);
+	}
+	cursor = store_select_vports(db, &selection);
+	while (vport_cursor_next(&cursor))
+		add_guest(arena, &guests, &cursor);
+	return guests;
 }
 
 static struct string_map changed_values(struct arena *arena, const struct machine_change *change,

@@ -16,6 +16,22 @@ struct machine *saved_machine(struct db *db, struct arena *arena, const char *na
 /* Writes the facts of a change. Its `before` is a result of saved_machine(). */
 void saved_machine_write(struct fact_writer *writer, const struct machine_change *change);
 
+/* Lists the machines that have this MAC. */
+struct machine_list saved_machines_with_mac(struct db *db, struct arena *arena, const char *mac);
+
+#define MACHINE_GUEST_FIELDS(F)                                                                   \
+	F(string, vm, VIEWER, "name of the VM")                                                   \
+	F(string, id, VIEWER, "its id")                                                           \
+	F(optional_string, host, VIEWER, "its host; missing: this one", .omit_empty = true)       \
+	F(boolean, runs, VIEWER, "false: it is stopped, so the original has its addresses")       \
+	F(boolean, unannounced, VIEWER, "true: no wave has announced it, so it is in quarantine", \
+	  .omit_empty = true)
+RECORD_DECLARE(machine_guest, MACHINE_GUEST_FIELDS);
+
+/* Returns a struct machine_guest by the name of each machine that a VM is, or whose MAC it has. Of
+ * several VMs, one that runs is taken. Unless `name` is NULL, it looks only for that machine. */
+struct hash_table saved_machine_guests(struct db *db, struct arena *arena, const char *name);
+
 struct machine_vports {
 	LIST_OF(struct policy_vport);
 };

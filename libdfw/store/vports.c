@@ -2,6 +2,7 @@
 /* Writes, indexes and reads the vports in state.db. */
 #include "policy/tag_values.h"
 #include "libdfw/store/vports.h"
+#include "policy/machine_tags.h"
 #include "common/base/addr.h"
 #include "common/base/log.h"
 #include "policy/language/model.h"
@@ -200,7 +201,8 @@ void store_put_conflict(struct db *db, const char *uuid, const struct vport_conf
 {
 	if (conflict)
 		db_run(db, "REPLACE INTO vport_conflicts VALUES (?, ?, ?)", DB_TEXT(uuid),
-		       DB_INT(conflict->loss != LOSS_NONE), DB_RECORD(vport_conflict, conflict));
+		       DB_INT(conflict->loss != LOSS_NONE && conflict->loss != LOSS_UNANNOUNCED),
+		       DB_RECORD(vport_conflict, conflict));
 	else
 		db_run(db, "DELETE FROM vport_conflicts WHERE uuid = ?", DB_TEXT(uuid));
 }
@@ -316,9 +318,12 @@ static void select_by_list(struct vport_selection *selection, const struct opera
 			break;
 		case OPERAND_VPORT:
 			select_by_pattern(selection, operand->pattern);
+			if (name_is_machine(operand->pattern))
+				select_by_tag_key(selection, MACHINE_TAG);
 			break;
 		case OPERAND_VM:
 			select_by_vm_pattern(selection, operand);
+			select_by_tag_key(selection, MACHINE_TAG);
 			break;
 		case OPERAND_NETWORK:
 			select_by_network(selection, operand->pattern);

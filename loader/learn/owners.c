@@ -8,6 +8,7 @@
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/machines.h"
 #include "libdfw/model/vports/packed_tags.h"
+#include "libdfw/model/vports/vm_record.h"
 #include "loader/learn/holdings.h"
 #include "loader/learn/owners.h"
 #include "loader/learn/questions.h"
@@ -54,7 +55,9 @@ static bool has_by_prefix(const struct vport *vport, const struct dfw_addr *addr
 		struct dfw_addr masked = *address;
 
 		addr_mask(&masked, bits);
-		if (bits && !(vport->config.address_flags[i] & DFW_ADDRESS_ONCE_USED) &&
+		if (bits &&
+		    !(vport->config.address_flags[i] &
+		      (DFW_ADDRESS_ONCE_USED | DFW_ADDRESS_OFFERED)) &&
 		    same_address(&masked, &vport->config.addresses[i]))
 			return true;
 	}
@@ -251,6 +254,16 @@ static enum claim_outcome weigh(struct learn *learn, const struct claim *claim,
 	return OUTCOME_MOVED;
 }
 
+/* Other hosts know such an address already, as that of the machine which the VM is. */
+static bool is_of_origin(const struct vport_spec *spec, const struct dfw_addr *address)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_origin *origin = vm_origin_of(&arena, spec);
+	char text[ADDR_TEXT_LEN];
+
+	return origin && string_list_has(&origin->ips, addr_format(address, text));
+}
+
 struct claim_decision owners_decide(struct learn *learn, struct wanted *wanted,
 				    const struct claim *claim)
 {
@@ -276,7 +289,8 @@ struct claim_decision owners_decide(struct learn *learn, struct wanted *wanted,
 	for (; learner; learner = next_learner(wanted, candidate, claim, learner))
 		spec_forget(wanted_change(learner), &claim->address);
 	if ((*learn->cluster_member || monotonic_ns() < learn->starting_ns) &&
-	    vport->config.flags & DFW_VPORT_LEARNS_FIRST)
+	    vport->config.flags & DFW_VPORT_LEARNS_FIRST &&
+	    !is_of_origin(vport->spec, &claim->address))
 		wanted_change(candidate)->pending |= 1U << (candidate->spec->nr_learned - 1);
 	/* Make room in time, so that the next temporary address need not wait for it. */
 	if (!has_space(learn, vport, candidate->spec))

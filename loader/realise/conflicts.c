@@ -78,9 +78,20 @@ size_t conflicts_count_losses(const struct conflicts *conflicts)
 	size_t nr = 0;
 
 	dict_for_each (kept, &conflicts->by_uuid)
-		if (kept->conflict.loss != LOSS_NONE && !kept->is_machine)
+		if (kept->conflict.loss != LOSS_NONE && kept->conflict.loss != LOSS_UNANNOUNCED &&
+		    !kept->is_machine)
 			nr++;
 	return nr;
+}
+
+struct string_list conflicts_unannounced(const struct conflicts *conflicts, struct arena *arena)
+{
+	struct string_list uuids = {};
+
+	dict_for_each (kept, &conflicts->by_uuid)
+		if (kept->conflict.loss == LOSS_UNANNOUNCED)
+			*list_push(arena, &uuids) = dict_key(kept);
+	return uuids;
 }
 
 void conflicts_write(const struct conflicts *conflicts, struct db *db)

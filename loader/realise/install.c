@@ -8,6 +8,7 @@
 #include <dfw/staged_policy.h>
 
 #include "libdfw/model/errors.h"
+#include "libdfw/model/vports/vm_record.h"
 #include "common/base/hash.h"
 #include "policy/compile/evaluate.h"
 #include "loader/realise/owned_guests.h"
@@ -307,11 +308,14 @@ static void fill_identity(struct dfw_vport_config *config, const struct vport_sp
 	config->spaces = spec->by_vlan;
 }
 
-/* The datapath reports an offered address when the VM uses it, and passes it once it is learned. */
+/* The datapath reports an offered address when the VM uses it, and passes it once it is learned.
+ * That of a machine that moves in passes at once, since all hosts know its tags already. */
 static void fill_offers(struct dfw_vport_config *config, const struct vport_spec *spec)
 {
 	struct dfw_addr offers[DFW_VPORT_ADDRESSES];
 	const size_t nr = spec_offers(spec, offers);
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_origin *origin = vm_origin_of(&arena, spec);
 
 	for (size_t i = 0; i < nr && config->nr_addresses < DFW_VPORT_ADDRESSES; i++) {
 		const uint32_t index = config->nr_addresses;
@@ -321,7 +325,9 @@ static void fill_offers(struct dfw_vport_config *config, const struct vport_spec
 		config->nr_addresses++;
 		config->addresses[index] = offers[i];
 		config->address_bits[index] = DFW_ADDR_BITS;
-		config->address_flags[index] = DFW_ADDRESS_ONCE_USED | DFW_ADDRESS_OFFERED;
+		config->address_flags[index] = DFW_ADDRESS_OFFERED;
+		if (!origin || i >= origin->ips.nr)
+			config->address_flags[index] |= DFW_ADDRESS_ONCE_USED;
 	}
 }
 

@@ -18,6 +18,8 @@
 #include "loader/serve/request.h"
 #include "libdfw/model/policy/policy_members.h"
 
+#define FEW_NOTES 4 /* so many are repeated at each apply */
+
 /* ---- Applying -------------------------------------------------------------------------------- */
 
 /* A host in a cluster gets its policy only from the cluster. */
@@ -41,11 +43,48 @@ static struct string_list error_lines(struct arena *arena, const struct policy_e
 	return lines;
 }
 
+/* The texts of the notes on the active generation, and on the one before it. */
+static struct {
+	uint64_t generation;
+	struct string_set now, before;
+} told;
+
+/* Leaves out the notes that the previous policy had, unless they are few. Returns how many. */
+static size_t drop_repeated_notes(uint64_t generation, struct policy_errors *found)
+{
+	size_t nr_repeated = 0, nr_kept = 0;
+
+	if (generation != told.generation) {
+		dict_clear(&told.before);
+		told.before = told.now;
+		told.now = (struct string_set){};
+		told.generation = generation;
+	}
+	for (size_t i = 0; i < found->nr; i++) {
+		string_set_add(&told.now, found->list[i].text);
+		if (dict_has(&told.before, found->list[i].text))
+			nr_repeated++;
+	}
+	if (nr_repeated <= FEW_NOTES)
+		return 0;
+	/* They stay behind the others, where policy_errors_free() finds them. */
+	for (size_t i = 0; i < found->nr; i++) {
+		const struct policy_error note = found->list[i];
+
+		if (dict_has(&told.before, note.text))
+			continue;
+		found->list[i] = found->list[nr_kept];
+		found->list[nr_kept++] = note;
+	}
+	return nr_repeated;
+}
+
 /* Returns warnings about valid but probably unintended parts of the active policy. */
 static struct string_list list_notes(struct realised *realised, struct arena *arena)
 {
 	_cleanup_(policy_errors_free) struct policy_errors found = {};
 	struct string_list notes = {}, lines = {};
+	size_t nr_repeated = 0;
 
 	if (realised_lags(realised))
 		*list_push(arena, &notes) =
@@ -62,10 +101,16 @@ static struct string_list list_notes(struct realised *realised, struct arena *ar
 				*list_push(arena, &notes) =
 					arena_printf(arena, "tier %s is closed: %s", (*tier)->name,
 						     (*tier)->fault);
-	if (policies_notes(realised, &found) == 0)
-		lines = error_lines(arena, &(struct policy_errors){found.list, found.nr, 0});
+	if (policies_notes(realised, &found) == 0) {
+		nr_repeated = drop_repeated_notes(realised->revision.generation, &found);
+		lines = error_lines(arena,
+				    &(struct policy_errors){found.list, found.nr - nr_repeated, 0});
+	}
 	list_for_each (line, &lines)
 		*list_push(arena, &notes) = *line;
+	if (nr_repeated)
+		*list_push(arena, &notes) = arena_printf(
+			arena, "%zu notes on the previous policy still hold", nr_repeated);
 	if (found.nr_unreported)
 		*list_push(arena, &notes) =
 			arena_printf(arena, "and %zu more", found.nr_unreported);

@@ -8,6 +8,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "ops/trace/trace.h"
+#include "loader/denials/blame.h"
 #include "loader/change/policies.h"
 #include "loader/kernel/dry_run.h"
 #include "loader/realise/realised.h"
@@ -136,6 +137,7 @@ static void add_rule(struct arena *arena, const struct policy *policy,
 /* What decides the groups of an address: the policy, the vports of all hosts, and the members that
  * were added at run time. */
 struct world {
+	const struct vport_editor *editor;
 	const struct policy *policy; /* the active policy, or NULL */
 	struct policy_vport *vports;
 	size_t nr;
@@ -148,18 +150,6 @@ static void trace_world_free(struct world *world)
 {
 	free(world->members);
 	free(world->vports);
-}
-
-static bool vport_holds(const struct policy_vport *vport, const struct dfw_addr *address)
-{
-	for (size_t i = 0; i < vport->nr_addresses; i++)
-		if (vport_keeps(vport, i) &&
-		    memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
-			return true;
-	for (size_t i = 0; i < vport->nr_prefixes; i++)
-		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
-			return true;
-	return false;
 }
 
 #define TRACED_NAMES 64
@@ -290,6 +280,7 @@ static struct traced_end *describe_end(struct arena *arena, const struct world *
 			owner = &world->vports[i];
 	if (owner)
 		end->vport = arena_strdup(arena, owner->name);
+	end->ambiguous = remote && owner && owner->ambiguous;
 	if (!world->policy)
 		return end;
 	if (remote)
@@ -394,6 +385,7 @@ static int trace_frame(struct arena *arena, struct world *world, const struct vp
 {
 	uint8_t frame[DFW_DRY_FRAME_BYTES];
 	struct dry_result found;
+	const char *stand_in;
 	size_t bytes = 0;
 	int r = read_traced_frame(hex, frame, &bytes);
 
@@ -414,7 +406,17 @@ static int trace_frame(struct arena *arena, struct world *world, const struct vp
 	traced->would_drop = found.would_drop;
 	traced->flow_before = describe_flow(arena, &found.before);
 	traced->flow_after = describe_flow(arena, &found.after);
-	add_rule(arena, world->policy, &found, traced);
+	stand_in = blame_for_drop(world->editor, vport,
+				  &(struct dfw_event){.rule = found.rule.rule,
+						      .direction = traced->direction,
+						      .reason = found.reason,
+						      .key = found.key});
+	if (stand_in) {
+		traced->rule = stand_in;
+		traced->tier = POLICY_FIRST_TIER;
+	} else {
+		add_rule(arena, world->policy, &found, traced);
+	}
 	world->space = dfw_space_of(&vport->config.spaces, found.key.vlan);
 	if (found.key.protocol)
 		add_ends(arena, world, &found.key, traced);
@@ -422,10 +424,12 @@ static int trace_frame(struct arena *arena, struct world *world, const struct vp
 }
 
 /* Fills the zeroed *hop, once the dry run has begun for this vport. */
-static int trace_frames(struct realised *realised, struct arena *arena, const struct vport *vport,
-			const struct host_trace_arguments *arguments, struct trace_hop *hop)
+static int trace_frames(const struct vport_editor *editor, struct arena *arena,
+			const struct vport *vport, const struct host_trace_arguments *arguments,
+			struct trace_hop *hop)
 {
-	_cleanup_(trace_world_free) struct world world = {.policy = realised->policy};
+	struct realised *realised = editor->realised;
+	_cleanup_(trace_world_free) struct world world = {editor, .policy = realised->policy};
 	_cleanup_probe_ struct device_probe probe = {};
 	int r = policies_vports(realised, realised->policy, &world.vports, &world.nr);
 
@@ -473,6 +477,6 @@ static int trace_here(const struct dfwd_request *request, struct arena *arena,
 	result->loading = r > 0;
 	if (result->loading)
 		return 0;
-	return trace_frames(realised, arena, vport, arguments, &result->hop);
+	return trace_frames(&request->d->editor, arena, vport, arguments, &result->hop);
 }
 DFWD_SERVES(trace, trace_here);

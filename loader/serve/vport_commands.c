@@ -18,6 +18,7 @@
 #include "loader/change/staged_policy.h"
 #include "loader/change/vms.h"
 #include "loader/change/vport_list.h"
+#include "loader/outside/arrivals.h"
 #include "loader/state/vports.h"
 #include "loader/realise/save.h"
 #include "loader/serve/guard_drops.h"
@@ -208,6 +209,10 @@ static int describe_new_vport(struct edit *edit, struct vport_spec *spec)
 	if (r < 0)
 		return r;
 	edit->answer.restored |= r > 0;
+	r = arrival_derive(&d->editor, spec,
+			   arguments->platform ? &arguments->platform->macs : NULL);
+	if (r < 0)
+		return r;
 	if (d->editor.cluster_member)
 		return spec_check_entry(spec, NULL);
 	return 0;

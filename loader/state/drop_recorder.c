@@ -272,12 +272,17 @@ static void take_drop(void *part, const struct event_view *view)
 	const struct drop_recorder *recorder = part;
 	struct event_view logged = *view;
 	struct dfw_packet_event packet;
+	const struct vport *vport;
 
 	if (!drops || !view->packet || view->event->reason == DFW_REASON_PASSED)
 		return;
 	packet = *view->packet;
 	packet.event.reason = logged_reason(recorder->vports, &packet);
 	logged.packet = &packet;
+	vport = recorder->vports->slots[packet.event.slot];
+	if (vport)
+		logged.rule = string_or(recorder->blame(recorder->context, vport, &packet.event),
+					view->rule);
 	drop_log_add(drops, &logged, is_harmless(recorder, &packet));
 }
 

@@ -50,9 +50,15 @@ struct listening {
 	void *part;
 };
 
+struct vport;
+
 struct drop_recorder {
 	const struct vports *vports;
 	const struct remote_vports *remote;
+	/* returns the name to record instead of the deciding rule's, or NULL */
+	const char *(*blame)(const void *context, const struct vport *vport,
+			     const struct dfw_event *event);
+	const void *context;
 };
 
 struct vport_spec;

@@ -127,6 +127,7 @@ int inventory_take_logged(struct vport_editor *editor, struct arena *arena,
 		editor->inventory.machines_unsaved = machines_reload(editor->realised) < 0;
 	else
 		machines_enforce(editor->realised, &intake.machines);
+	vm_derive_note_machines(editor, &intake.machines);
 	r = vm_derive_due(editor);
 	if (r < 0)
 		*error = arena_strdup(arena, failure_text(r));

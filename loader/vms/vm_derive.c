@@ -1,16 +1,18 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives the vports of all hosts the settings that the inventory has for their VMs. */
 #include "loader/vms/vm_derive.h"
+#include "common/base/addr.h"
 #include "common/base/clock.h"
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/store/vm_facts.h"
 #include "libdfw/store/vports.h"
+#include "loader/outside/arrivals.h"
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
 #include "loader/vms/privileges.h"
 #include "loader/vms/vm_records.h"
-#include "policy/followed.h"
 #include "policy/language/model.h"
+#include "policy/machine_tags.h"
 
 #define RETRY_NS (5 * SECOND_NS)
 
@@ -107,11 +109,9 @@ static void withhold_unknown_profile(struct deriving *one)
 
 static int derive_copy(const struct deriving *one, struct vport_spec **spec)
 {
-	const bool is_closed = streq(spec_quarantine_tag(one->spec), FOLLOW_FAULT);
-
 	spec_free(*spec);
 	*spec = spec_copy(one->spec);
-	return vm_record_derive(&one->next, NULL, is_closed ? DERIVE_CLOSED : DERIVE_ALL, *spec);
+	return vm_record_derive(&one->next, NULL, vm_record_derivation(one->spec), *spec);
 }
 
 static bool has_plain_facts(const struct deriving *one)
@@ -182,6 +182,7 @@ static json_t *derive_entry(struct vport_editor *editor, json_t *entry, size_t n
 	_cleanup_spec_ struct vport_spec *spec = NULL, *next = NULL;
 	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *derived = NULL;
+	struct vm_origin *origin;
 	struct deriving one;
 	json_t *copy;
 
@@ -190,10 +191,16 @@ static json_t *derive_entry(struct vport_editor *editor, json_t *entry, size_t n
 		return NULL;
 	one = begin_deriving(editor, &arena, spec);
 	note_if_suspect(&one, nr_records);
-	if (entry_has(entry, "old_host") || !read_next_record(&one) ||
-	    one.next.version == one.nic.record.version)
+	if (entry_has(entry, "old_host"))
 		return NULL;
-	if (derive_vetted(&one, &next) < 0)
+	origin = arrival_newer_origin(editor->instance->db, &arena, spec);
+	if (read_next_record(&one) && one.next.version != one.nic.record.version) {
+		if (derive_vetted(&one, &next) < 0)
+			return NULL;
+	} else if (origin) {
+		next = spec_copy(spec);
+	}
+	if (!next || (origin && vm_record_put_origin(next, origin) < 0))
 		return NULL;
 	derived = must_have(spec_to_json(next));
 	copy = must_have(json_copy(entry));
@@ -271,7 +278,8 @@ void vm_derive_reported(struct vport_editor *editor, json_t *vports)
 		_cleanup_arena_ struct arena arena = {};
 		const size_t nr =
 			count_records(editor, &arena, vm_nic_of_json(&arena, entry).vm_id);
-		json_t *derived = nr ? derive_entry(editor, entry, nr) : NULL;
+		const bool has_origin = json_object_get(json_object_get(entry, "record"), "origin");
+		json_t *derived = nr || has_origin ? derive_entry(editor, entry, nr) : NULL;
 
 		if (derived)
 			json_array_set_new(vports, i, derived);
@@ -303,13 +311,18 @@ static void note_failure(struct round *round, const struct vport_spec *spec, con
 static void derive_own(struct round *round, struct vport *vport, struct deriving *one)
 {
 	_cleanup_spec_ struct vport_spec *next = NULL;
-	int r;
+	int r = 0;
 
 	if (vport_speaks_for_vm(vport) && vm_facts_are_behind(one->arena, &one->found, &one->nic))
 		vports_touch(round->editor->vports, vport, true);
-	if (!read_next_record(one))
+	if (read_next_record(one))
+		r = derive_vetted(one, &next);
+	else if (arrival_is_due(round->editor, vport->spec))
+		next = spec_copy(vport->spec);
+	else
 		return;
-	r = derive_vetted(one, &next);
+	if (r == 0)
+		r = arrival_derive(round->editor, next, NULL);
 	if (r == 0 && round->editor->cluster_member)
 		r = spec_check_entry(next, vport->spec);
 	if (r < 0)
@@ -350,8 +363,10 @@ static void derive_vm(struct round *round, const char *vm_id, bool has_changed)
 	_cleanup_cursor_ struct vport_cursor cursor = {};
 	_cleanup_arena_ struct arena arena = {};
 	const size_t nr_records = count_records(editor, &arena, vm_id);
+	const size_t nr_changes = round->own.nr;
 	struct vm_vports own = {};
 	struct deriving *nics;
+	int r = 0;
 
 	dict_remove(&editor->inventory.failed, vm_id);
 	select_by_vm(&selection, vm_id);
@@ -375,6 +390,11 @@ static void derive_vm(struct round *round, const char *vm_id, bool has_changed)
 		derive_own(round, own.items[i], &nics[i]);
 		note_if_suspect(&nics[i], nr_records);
 	}
+	/* A VM that changes in this round is saved, and so comes again in the next. */
+	if (round->own.nr == nr_changes)
+		r = arrival_settle(editor, &round->arena, &own, &round->own);
+	if (r < 0)
+		note_failure(round, own.items[0]->spec, failure_text(r));
 }
 
 /* Finds the vports that fail by bisection. */
@@ -411,7 +431,8 @@ static void add_saved_vports(struct round *round, struct string_set *vm_ids)
 		if (!vport)
 			continue;
 		vm_id = vm_nic_of_spec(&round->arena, vport->spec).vm_id;
-		if (vport->spec->record || count_records(round->editor, &round->arena, vm_id))
+		if (vport->spec->record || count_records(round->editor, &round->arena, vm_id) ||
+		    arrival_is_due(round->editor, vport->spec))
 			string_set_add(vm_ids, vm_id);
 	}
 }
@@ -419,6 +440,41 @@ static void add_saved_vports(struct round *round, struct string_set *vm_ids)
 void vm_derive_note(struct vport_editor *editor, const char *vm_id)
 {
 	string_set_add(&editor->inventory.due, vm_id);
+}
+
+static bool has_mac_among(const struct vport_spec *spec, const struct string_set *macs)
+{
+	char text[MAC_TEXT_LEN];
+
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		if (dict_has(macs, mac_format(spec->macs[i].bytes, text)))
+			return true;
+	return false;
+}
+
+void vm_derive_note_machines(struct vport_editor *editor, const struct machine_change_list *changes)
+{
+	_cleanup_selection_ struct vport_selection selection = {};
+	_cleanup_dict_ struct string_set macs = {};
+	_cleanup_arena_ struct arena arena = {};
+	const struct vports *own = editor->vports;
+	struct vm_nics guests;
+
+	if (!changes->nr)
+		return;
+	list_for_each (change, changes) {
+		select_by_tag(&selection, arena_printf(&arena, MACHINE_TAG "=%s", change->name));
+		select_by_tag(&selection,
+			      arena_printf(&arena, UNANNOUNCED_TAG "=%s", change->name));
+		for (size_t i = 0; change->after && i < change->after->macs.nr; i++)
+			string_set_add(&macs, change->after->macs.items[i]);
+	}
+	guests = store_select_nics(editor->instance->db, &arena, &selection);
+	list_for_each (nic, &guests)
+		vm_derive_note(editor, nic->vm_id);
+	for (size_t i = 0; dict_size(&macs) && i < own->nr; i++)
+		if (has_mac_among(own->list[i]->spec, &macs))
+			vm_derive_note(editor, vm_nic_of_spec(&arena, own->list[i]->spec).vm_id);
 }
 
 int vm_derive_due(struct vport_editor *editor)

@@ -9,10 +9,14 @@
  */
 
 #include "libdfw/store/facts.h"
+#include "libdfw/model/vports/machines.h"
 #include "loader/change/vport_editor.h"
 
 /* Notes that the record of the VM with this id has changed. */
 void vm_derive_note(struct vport_editor *editor, const char *vm_id);
+/* Likewise for the VMs that are these machines outside, or have their MACs. */
+void vm_derive_note_machines(struct vport_editor *editor,
+			     const struct machine_change_list *changes);
 /* Derives the noted VMs, and the vports that were saved. Returns 0, or fail() if a vport of this
  * host cannot take its change; that is tried again later. */
 int vm_derive_due(struct vport_editor *editor);

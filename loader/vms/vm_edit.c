@@ -16,6 +16,7 @@
 #include "loader/state/vports.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/vm_facts.h"
+#include "loader/outside/arrivals.h"
 #include "loader/outside/machines.h"
 #include "loader/realise/save.h"
 #include "loader/vms/inventory_intake.h"
@@ -50,7 +51,6 @@ void vm_edit_free(struct vm_edit *edit)
 	spec_changes_free(&edit->changes);
 	list_for_each (nic, &edit->remote)
 		spec_free(nic->spec);
-	machine_set_free(edit->machines_after);
 	dict_clear(&edit->planned);
 }
 
@@ -539,6 +539,9 @@ int vm_edit_plan(struct vm_edit *edit, const struct vport_edit_arguments *argume
 		r = read_request(&plan, &plan.nics.items[i]);
 	if (r == 0 && !arguments->platform)
 		r = change_records(&plan);
+	for (size_t i = 0; i < plan.nics.nr && r == 0 && !edit->host; i++)
+		r = arrival_derive(edit->editor, plan.nics.items[i].spec,
+				   arguments->platform ? &arguments->platform->macs : NULL);
 	if (r == 0 && (arguments->update.dev || arguments->update.macs))
 		r = device_find(edit->editor->enforcer, plan.nics.items[0].spec);
 	if (r < 0)
@@ -617,8 +620,7 @@ int vm_edit_plan_machines(struct vm_edit *edit, const struct machine_edit_list *
 				arena_take_json(arena, value_encode_request(&type_machine_settings,
 									    settings))};
 	}
-	return machines_plan(edit->editor->realised, &edit->tags, edits, &edit->machines,
-			     &edit->machines_after);
+	return machines_plan(edit->editor->realised, &edit->tags, edits, &edit->machines);
 }
 
 /* ---- Checking and committing ----------------------------------------------------------------- */
@@ -651,17 +653,22 @@ static int pass_gate(const struct vm_edit *edit, struct force force)
 {
 	struct proposed_vport *vports =
 		arena_new(edit->arena, struct proposed_vport, edit->changes.nr);
-	struct proposed_retag *retagged =
-		arena_new(edit->arena, struct proposed_retag, edit->remote.nr);
-	struct proposed_change proposed = {
-		.vports = vports, .retagged = retagged, .machines = edit->machines_after};
+	struct proposed_retags retagged = {};
+	struct proposed_change proposed = {.vports = vports};
+	_cleanup_machine_set_ struct machine_set *machines = NULL;
 
 	list_for_each (change, &edit->changes)
 		vports[proposed.nr_vports++] =
 			(struct proposed_vport){.old = change->vport->spec, .spec = change->spec};
 	list_for_each (nic, &edit->remote)
-		retagged[proposed.nr_retagged++] = (struct proposed_retag){
+		*list_push(edit->arena, &retagged) = (struct proposed_retag){
 			as_peer(edit->arena, nic->old), as_peer(edit->arena, nic->spec)};
+	if (edit->machines.nr)
+		machines = machines_propose(edit->editor->realised, edit->arena, &edit->machines,
+					    &retagged);
+	proposed.machines = machines;
+	proposed.retagged = retagged.items;
+	proposed.nr_retagged = retagged.nr;
 	return change_gate(edit->editor, &proposed, force);
 }
 
@@ -795,8 +802,8 @@ static int enforce_others(struct vm_edit *edit)
 {
 	struct vport_editor *editor = edit->editor;
 
-	machine_set_free(TAKE_PTR(edit->machines_after));
 	machines_enforce(editor->realised, &edit->machines);
+	vm_derive_note_machines(editor, &edit->machines);
 	list_for_each (nic, &edit->remote)
 		vm_derive_note(editor, vm_nic_of_spec(edit->arena, nic->old).vm_id);
 	vm_derive_due(editor);

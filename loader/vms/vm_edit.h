@@ -40,7 +40,6 @@ struct vm_edit {
 	struct string_set planned;	   /* the names of all that are meant */
 	struct string_list vports;	   /* the same, in the order of the plans */
 	struct machine_change_list machines;
-	struct machine_set *machines_after;
 	LIST_OF(struct disputed_record) disputed;
 	bool is_written;  /* the commit has changed the inventory */
 	const char *fact; /* in a cluster: one that it has written */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Changes the records of VMs as a list of vports says. */
 #include "loader/vms/vm_entries.h"
+#include "loader/outside/arrivals.h"
 #include "loader/state/vports.h"
 #include "libdfw/store/vm_facts.h"
 #include "policy/followed.h"
@@ -141,7 +142,7 @@ static void describe_vm(struct vm_entries *entries, const struct vm_entry *entry
 	for (size_t i = vm->changes.nr; i > 0; i--) {
 		const struct string_entry change = vm->changes.items[i - 1];
 
-		if (!change.value && string_map_get(&record.platform, change.key) &&
+		if (!change.value && vm_record_beneath(&record, change.key) &&
 		    !vm_record_get(&record, change.key) && !record.converted)
 			settings_put(arena, &vm->changes, change.key, NULL);
 	}
@@ -198,10 +199,13 @@ static void describe_nic(struct arena *arena, const struct vm_entry *entry,
 	settings_put(arena, &given, "profile", NULL);
 	if (json_string_length(json_object_get(entry->json, "profile")))
 		settings_put(arena, &given, "profile", entry->spec->profile);
-	list_for_each (setting, &record->platform)
-		if (!vm_record_get(record, setting->key) &&
-		    streq(string_map_get(&given, setting->key), setting->value))
-			settings_put(arena, &given, setting->key, NULL);
+	for (size_t i = given.nr; i > 0; i--) {
+		const struct string_entry setting = given.items[i - 1];
+
+		if (!vm_record_get(record, setting.key) &&
+		    streq(vm_record_beneath(record, setting.key), setting.value))
+			settings_put(arena, &given, setting.key, NULL);
+	}
 	if (!string_map_get(&given, "profile"))
 		settings_put(arena, &record->nic, "profile", NULL);
 	changes = differences(arena, &own, &given);
@@ -251,6 +255,10 @@ int vm_entries_derive(struct vm_entries *entries, struct vm_entry *entry)
 		describe_nic(arena, entry, &record);
 	}
 	r = vm_record_derive(&record, NULL, DERIVE_ALL, entry->spec);
+	if (r == 0 && present)
+		r = vm_record_put_origin(entry->spec, vm_origin_of(arena, present));
+	if (r == 0)
+		r = arrival_derive(entries->editor, entry->spec, NULL);
 	if (r == 0 && present && !(vm && vm->changes.nr) &&
 	    spec_has_settings_of(entry->spec, present) &&
 	    streq(id_of(entries, present), id_of(entries, entry->spec)))

@@ -494,9 +494,11 @@ static int begin_nic(const struct vport_editor *editor, struct arena *arena,
 	/* A guest's owner must not get back into monitor mode by choosing another MAC. */
 	const bool enforces = streq(spec->mode, MODE_ENFORCE);
 	const struct vm_record bare = {.platform = record->platform};
-	const int r = vm_record_derive(&bare, request, DERIVE_ALL, spec);
 	struct vm_heritage heritage;
+	int r = vm_record_put_origin(spec, NULL);
 
+	if (r == 0)
+		r = vm_record_derive(&bare, request, DERIVE_ALL, spec);
 	if (r < 0)
 		return r;
 	heritage = vm_find_heritage(editor, arena, spec, platform);

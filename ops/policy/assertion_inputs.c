@@ -3,6 +3,7 @@
 #include "ops/policy/assertions.h"
 #include "common/base/addr.h"
 #include "common/base/dict.h"
+#include "libdfw/model/vports/machines.h"
 #include "libdfw/model/policy/inventory.h"
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/pins/view.h"
@@ -38,6 +39,37 @@ static int read_given_vport(const struct vport_document *vport, struct vport_spe
 	return r;
 }
 
+static int add_given_vport(struct inventory *inventory, const struct vport_document *vport)
+{
+	_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
+	const int r = read_given_vport(vport, spec);
+
+	if (r < 0)
+		return r;
+	inventory_add(inventory, spec);
+	if (spec->mode[0])
+		*list_push(&inventory->arena, &inventory->modes) =
+			(struct string_entry){arena_strdup(&inventory->arena, spec->name),
+					      arena_strdup(&inventory->arena, spec->mode)};
+	return 0;
+}
+
+/* An entry with the name "machine/NAME" has the members of a machine outside. */
+static int add_given_machine(struct inventory *inventory, const struct vport_document *entry)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct machine machine = {};
+	int r = record_decode(machine, entry->json, &arena, &machine);
+
+	if (r < 0)
+		return fail_invalid("%.80s: %s", entry->name, failure_text(r));
+	machine.name = machine_plain_name(machine.name);
+	r = machine_check(&machine);
+	if (r == 0)
+		inventory_add_machine(inventory, &machine);
+	return r;
+}
+
 int assertions_read_vports(const struct vport_document_list *vports, struct inventory *inventory)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -45,19 +77,14 @@ int assertions_read_vports(const struct vport_document_list *vports, struct inve
 
 	inventory_reserve(inventory, vports->nr);
 	list_for_each (vport, vports) {
-		_cleanup_spec_ struct vport_spec *spec = must_have(spec_new());
-		const int r = read_given_vport(vport, spec);
-		uint32_t number;
+		const bool is_machine = name_is_machine(string_or(vport->name, ""));
+		const int r = is_machine ? add_given_machine(inventory, vport)
+					 : add_given_vport(inventory, vport);
 
 		if (r < 0)
 			return r;
-		if (!hash_table_number(&arena, &names, spec->name, strlen(spec->name), &number))
-			return fail_invalid("vport %s is listed twice", spec->name);
-		inventory_add(inventory, spec);
-		if (spec->mode[0])
-			*list_push(&inventory->arena, &inventory->modes) =
-				(struct string_entry){arena_strdup(&inventory->arena, spec->name),
-						      arena_strdup(&inventory->arena, spec->mode)};
+		if (hash_table_add_name(&arena, &names, vport->name, vport) != vport)
+			return fail_invalid("vport %s is listed twice", vport->name);
 	}
 	return inventory_complete(inventory);
 }

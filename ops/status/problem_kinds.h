@@ -156,8 +156,8 @@
 	X(CONFLICT, "conflict", true, \
 	  "`dfwctl vport list` names them, each with its cause and the remedy") \
 	X(MACHINE_CONFLICT, "machine-conflict", true, \
-	  "if the machine has become this VM, run `dfwctl machine del NAME`; otherwise correct " \
-	  "the address of one of the two") \
+	  "if the machine has become this VM, run `dfwctl vm set VM --tag +dfw-machine=NAME`; " \
+	  "otherwise correct the address or MAC of one of the two") \
 	X(DUPLICATE, "duplicate", true, \
 	  "stop one of the two VMs") \
 	X(LOST_VPORTS, "lost-vports", false, \

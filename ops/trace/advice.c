@@ -5,6 +5,7 @@
 
 #include "common/base/addr.h"
 #include "ops/trace/advice.h"
+#include "libdfw/model/stand_in_rules.h"
 #include "libdfw/model/reasons.h"
 #include "ops/suggest/suggest_text.h"
 #include "ops/suggest/segmentation_labels.h"
@@ -285,6 +286,16 @@ const char *drop_advice(struct arena *arena, struct naming *naming, const struct
 	 * block`. */
 	if (strstr(rule, POLICY_FIRST_TIER "/quarantine-") == rule)
 		advice = "the vport is in quarantine: `dfwctl unquarantine VPORT` ends it";
+	else if (streq(rule, STAND_IN_UNANNOUNCED))
+		advice = "the VM has the MAC or an address of a machine outside, but came "
+			 "unannounced: `dfwctl status` names the remedy";
+	else if (streq(rule, STAND_IN_STOPPED))
+		advice = "the peer's address belongs to a VM that is stopped, and so "
+			 "gets " AMBIGUOUS_TEXT "; if its original runs outside, delete the vport, "
+			 "or run `dfwctl machine add` with its MAC";
+	else if (streq(rule, STAND_IN_AMBIGUOUS))
+		advice = "several vports have the peer's address, which so gets " AMBIGUOUS_TEXT
+			 ": see `dfwctl status`";
 	else if (strstr(rule, POLICY_FIRST_TIER "/") == rule)
 		advice = "the address is blocked: `dfwctl unblock ADDR` removes the block";
 	return fill_in(arena, advice, &seen);

@@ -48,6 +48,8 @@ RECORD_DECLARE(traced_flow, TRACED_FLOW_FIELDS);
 	F(optional_string, vport, TENANT, "the vport that has the address; null: none",        \
 	  .refers_to = REF_VPORT)                                                              \
 	F(string_list, groups, TENANT, "the groups that hold it", .refers_to = REF_GROUP)      \
+	F(boolean, ambiguous, TENANT, "true: no single running VM has the address",            \
+	  .omit_empty = true)                                                                  \
 	F(string_map, tags, VIEWER,                                                            \
 	  "its tags that `same` and `different` compare; empty: missing", .omit_empty = true)  \
 	F(string_list, names, TENANT, "the host names that the VM has resolved to it, if any", \

@@ -291,6 +291,8 @@ static void add_private_step(struct explanation *out)
 static void add_policy_steps(struct explanation *out, const struct trace_hop *hop)
 {
 	const struct traced_frame *frame = out->frame;
+	const struct traced_end *peer =
+		frame->direction == DFW_OUT ? frame->destination : frame->source;
 	struct arena *arena = out->arena;
 
 	add_step(out, "flow", describe_flow(arena, frame));
@@ -305,6 +307,11 @@ static void add_policy_steps(struct explanation *out, const struct trace_hop *ho
 		add_step(out, "tags",
 			 arena_printf(arena, "from %s to %s", describe_tags(arena, frame->source),
 				      describe_tags(arena, frame->destination)));
+	if (peer && peer->ambiguous)
+		add_step(out, "peer",
+			 arena_printf(arena,
+				      "no single running VM has %s, so it gets " AMBIGUOUS_TEXT,
+				      peer->address));
 	add_step(out, "rule", describe_rule(arena, frame));
 	add_private_step(out);
 	if (frame->server_name && frame->reason == DFW_REASON_PASSED)

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists, adds, changes and deletes the machines outside. */
 #include "ops/vports/machines.h"
+#include "common/base/hash_table.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/vports.h"
@@ -23,13 +24,14 @@ RECORD_DEFINE(machine_answer, MACHINE_ANSWER_FIELDS);
 /* ---- machine-list, machine-show -------------------------------------------------------------- */
 
 static int describe_machine(struct db *db, struct arena *arena, const struct machine *machine,
-			    struct machine_info *info)
+			    const struct hash_table *guests, struct machine_info *info)
 {
 	struct vport_conflict *conflict;
 	const int r = saved_machine_conflict(db, machine->name, arena, &conflict);
 
 	info->machine = *machine;
-	if (conflict)
+	info->guest = hash_table_find_name(guests, machine->name);
+	if (conflict && conflict->loss != LOSS_NONE)
 		info->conflict = conflict_text_of_machine(conflict, arena);
 	return r;
 }
@@ -39,6 +41,7 @@ static int list_machines(const struct dfw_context *context, struct arena *arena,
 {
 	_cleanup_db_ struct db *db = NULL;
 	struct machine_list machines;
+	struct hash_table guests;
 	int r = instance_check_state(context->instance);
 
 	(void)arguments;
@@ -46,8 +49,10 @@ static int list_machines(const struct dfw_context *context, struct arena *arena,
 		r = store_open_vports(context->instance, &db);
 	if (r == 0)
 		r = saved_machines_read(db, arena, &machines);
+	guests = saved_machine_guests(db, arena, NULL);
 	for (size_t i = 0; r == 0 && i < machines.nr; i++)
-		r = describe_machine(db, arena, &machines.items[i], list_push(arena, result));
+		r = describe_machine(db, arena, &machines.items[i], &guests,
+				     list_push(arena, result));
 	return r;
 }
 OPERATION_RUNS(machine_list, list_machines);
@@ -57,6 +62,7 @@ static int show_machine(const struct dfw_context *context, struct arena *arena,
 {
 	_cleanup_db_ struct db *db = NULL;
 	const struct machine *machine;
+	struct hash_table guests;
 	int r = instance_check_state(context->instance);
 
 	if (r == 0)
@@ -66,7 +72,8 @@ static int show_machine(const struct dfw_context *context, struct arena *arena,
 	machine = saved_machine(db, arena, machine_plain_name(arguments->name));
 	if (!machine)
 		return fail_invalid("there is no machine \"%.80s\"", arguments->name);
-	return describe_machine(db, arena, machine, result);
+	guests = saved_machine_guests(db, arena, machine->name);
+	return describe_machine(db, arena, machine, &guests, result);
 }
 OPERATION_RUNS(machine_show, show_machine);
 

@@ -6,16 +6,18 @@
  * into the inventory. */
 
 #include "libdfw/model/checks.h"
-#include "libdfw/model/vports/machines.h"
+#include "libdfw/store/machines.h"
 #include "ops/vports/vport_records.h"
 
 /* ---- Reading --------------------------------------------------------------------------------- */
 
-#define MACHINE_INFO_FIELDS(F)                               \
-	F(machine, machine, VIEWER, "", .embedded = true)    \
-	F(optional_string, conflict, VIEWER,                 \
-	  "only if one of its addresses does not count for " \
-	  "it: the reason",                                  \
+#define MACHINE_INFO_FIELDS(F)                                                             \
+	F(machine, machine, VIEWER, "", .embedded = true)                                  \
+	F(optional_string, conflict, VIEWER,                                               \
+	  "only if one of its addresses does not count for "                               \
+	  "it: the reason",                                                                \
+	  .omit_empty = true)                                                              \
+	F(optional_machine_guest, guest, VIEWER, "the VM that it is, or that has its MAC", \
 	  .omit_empty = true)
 RECORD_DECLARE(machine_info, MACHINE_INFO_FIELDS);
 OPERATION_DECLARE(machine_list, empty, machine_info_list);
@@ -29,16 +31,20 @@ OPERATION_DECLARE(machine_show, machine_query, machine_info);
 enum machine_action { MACHINE_PUT, MACHINE_ADD, MACHINE_SET, MACHINE_DEL };
 ENUM_DECLARE(machine_action);
 
-#define MACHINE_SETTINGS_FIELDS(F)                                                            \
-	F(string, name, OPERATOR, "name of the machine", .required = true)                    \
-	F(optional_string_list, ips, OPERATOR,                                                \
-	  "its IP addresses; or \"+ADDRESS\" and \"-ADDRESS\" to add and remove single ones", \
-	  .omit_empty = true)                                                                 \
-	F(optional_string, network, OPERATOR, "its network; \"\": the default one",           \
-	  .omit_empty = true)                                                                 \
-	F(optional_string_map, tags, OPERATOR, "all its tags", .omit_empty = true)            \
-	F(value_changes, values, OPERATOR, "", .embedded = true)                              \
-	F(tag_changes, tag_changes, OPERATOR, "sets single tags; null removes one",           \
+#define MACHINE_SETTINGS_FIELDS(F)                                                                \
+	F(string, name, OPERATOR, "name of the machine", .required = true)                        \
+	F(optional_string_list, ips, OPERATOR,                                                    \
+	  "its IP addresses; or \"+ADDRESS\" and \"-ADDRESS\" to add and remove single ones",     \
+	  .omit_empty = true)                                                                     \
+	F(optional_string_list, macs, OPERATOR, "the MACs of its NICs; or \"+MAC\" and \"-MAC\"", \
+	  .omit_empty = true)                                                                     \
+	F(optional_string, wave, OPERATOR, "the wave in which it moves in; \"\": none",           \
+	  .omit_empty = true)                                                                     \
+	F(optional_string, network, OPERATOR, "its network; \"\": the default one",               \
+	  .omit_empty = true)                                                                     \
+	F(optional_string_map, tags, OPERATOR, "all its tags", .omit_empty = true)                \
+	F(value_changes, values, OPERATOR, "", .embedded = true)                                  \
+	F(tag_changes, tag_changes, OPERATOR, "sets single tags; null removes one",               \
 	  .omit_empty = true)
 RECORD_DECLARE(machine_settings, MACHINE_SETTINGS_FIELDS);
 

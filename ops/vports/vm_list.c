@@ -50,6 +50,10 @@ struct vm_setting_list vm_settings_of_vport(struct arena *arena, const struct vp
 			continue;
 		if (follower && !is_operators)
 			setting.source = follower;
+		if (!is_operators && record.origin &&
+		    string_map_get(&record.origin->settings, entry->key))
+			setting.source =
+				arena_printf(arena, POLICY_MACHINE "%s", record.origin->machine);
 		if (follower)
 			setting.overrides = overridden_value(&overrides, entry->key);
 		if (setting_is_nics(entry->key) ||

@@ -15,7 +15,7 @@
 	F(string, value, TENANT,                                                          \
 	  "the value in force; the items of a list are separated by commas")              \
 	F(string, source, TENANT,                                                         \
-	  "\"" SOURCE_OPERATOR "\", or the name of the platform's follower")              \
+	  "\"" SOURCE_OPERATOR "\", machine/NAME, or the platform's follower")            \
 	F(optional_string, vport, TENANT, "only this NIC has it", .refers_to = REF_VPORT, \
 	  .omit_empty = true)                                                             \
 	F(optional_string, overrides, VIEWER, "the platform's value, if that is another", \

@@ -124,7 +124,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	if (guards_other_addresses(linter, record))
 		return;
 	if (!record->matches && !(rule->times && timeline->cut)) {
-		linter_add_finding(linter, LINT_NEVER, place, name, "no packet matches it");
+		if (!linter_awaits_machines(linter, rule))
+			linter_add_finding(linter, LINT_NEVER, place, name, "no packet matches it");
 		return;
 	}
 	if (!record->matches || (record->unsure && !record->needed))

@@ -50,7 +50,8 @@ struct linter {
 	bool has_names; /* a rule of the policy has host names */
 	/* for each profile: a vport whose DNS queries are all refused, or NULL */
 	const char **mute;
-	struct hash_table accepted; /* the intended findings, see lint_accepted.c */
+	struct hash_table accepted;	/* the intended findings, see lint_accepted.c */
+	struct lint_machines *machines; /* NULL until lint_machines.c needs it */
 };
 
 /* The first pass finds the rules that decide a packet. The second finds which of them make a
@@ -81,6 +82,9 @@ __attribute__((format(printf, 5, 6))) void linter_add_finding(struct linter *lin
 void linter_find_accepted(struct linter *linter);
 /* Whether such a finding on the rule or group of this name is intended. */
 bool linter_accepts(struct linter *linter, enum lint_kind kind, const char *name);
+
+/* Whether the rule is about machines outside, and would have packets if these were VMs. */
+bool linter_awaits_machines(struct linter *linter, const struct rule *rule);
 
 /* Answers the query for each rule, by the rule sets of the current address space. */
 void linter_search(struct linter *linter, enum lint_query query);

@@ -1425,6 +1425,27 @@ static const char *doubt_spaces(struct prover *prover, uint32_t n)
 	return NULL;
 }
 
+static bool selects_machine(const struct prover *prover, const struct selector *selector)
+{
+	list_for_each (machine, &prover->machines)
+		if (selects_itself(prover, selector, *machine))
+			return true;
+	return false;
+}
+
+/* An assertion without packets has no misspelt end if it is about VMs that have yet to move in. */
+static const char *doubt_before_arrival(const struct prover *prover, uint32_t n)
+{
+	const struct selector *from = prover->selectors.ends[2 * n];
+	const struct selector *to = prover->selectors.ends[2 * n + 1];
+	const bool from_machine = selects_machine(prover, from);
+	const bool to_machine = selects_machine(prover, to);
+
+	if ((from_machine && (to_machine || !to->vports)) || (to_machine && !from->vports))
+		return "it is only about machines outside, which have no vport yet";
+	return NULL;
+}
+
 /* ---- Assertions ------------------------------------------------------------------------------ */
 
 /* Tests the n-th assertion in the current address space. */
@@ -1476,6 +1497,8 @@ static void conclude(struct prover *prover, uint32_t n)
 		return;
 	if (!doubt)
 		doubt = doubt_spaces(prover, n);
+	if (!doubt && result->outcome == ASSERTION_EMPTY)
+		doubt = doubt_before_arrival(prover, n);
 	if (!doubt)
 		return;
 	result->outcome = ASSERTION_UNPROVEN;

@@ -6,6 +6,7 @@
 #include "policy/tag_values.h"
 #include "common/base/util.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/machine_tags.h"
 
 #define MATCH_STEPS 32 /* the fixed cost of matching a pattern, in steps of the compiler */
 
@@ -152,9 +153,13 @@ static const struct vport_indices *find_vm_nocase(struct vport_bitmaps *vports, 
 {
 	for (size_t i = 0; !vports->has_lower_vms && i < vports->nr; i++) {
 		char *lower = arena_lower(vports->arena, vport_vm_name(&vports->items[i]));
+		const char *machine = vport_machine_name(&vports->items[i]);
 
 		*strchrnul(lower, POLICY_ALIAS) = '\0';
 		index_in(vports->arena, &vports->by_lower_vm, lower, i);
+		if (machine && strcasecmp(machine, lower) != 0)
+			index_in(vports->arena, &vports->by_lower_vm,
+				 arena_lower(vports->arena, machine), i);
 	}
 	vports->has_lower_vms = true;
 	return hash_table_find_name(&vports->by_lower_vm, arena_lower(vports->arena, name));
@@ -198,18 +203,30 @@ static bool plain_name_matches(const char *pattern, const char *name, bool nocas
 	return pattern_matches(pattern, alias ? plain : name, nocase, meter);
 }
 
-static bool name_matches(const char *pattern, const char *name, struct meter *meter)
+/* A VM that has moved in also answers to the name that it had as a machine outside. */
+static bool former_name_matches(const char *pattern, const struct policy_vport *vport, bool nocase,
+				struct meter *meter)
 {
-	return name_is_machine(name) == name_is_machine(pattern) &&
-	       plain_name_matches(pattern, name, false, meter);
+	const char *machine = vport_machine_name(vport);
+
+	return machine && pattern_matches(pattern, machine, nocase, meter);
+}
+
+static bool name_matches(const char *pattern, const struct policy_vport *vport, struct meter *meter)
+{
+	if (vport_is_machine(vport) == name_is_machine(pattern))
+		return plain_name_matches(pattern, vport->name, false, meter);
+	return name_is_machine(pattern) &&
+	       former_name_matches(pattern + strlen(POLICY_MACHINE), vport, false, meter);
 }
 
 /* A vport that protects a host belongs to no VM. */
 static bool vm_matches(const struct operand *operand, const struct policy_vport *vport,
 		       struct meter *meter)
 {
-	return plain_name_matches(operand->pattern, vport_vm_name(vport), operand->nocase, meter) &&
-	       !tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
+	if (plain_name_matches(operand->pattern, vport_vm_name(vport), operand->nocase, meter))
+		return !tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
+	return former_name_matches(operand->pattern, vport, operand->nocase, meter);
 }
 
 static bool is_same_text(const struct tag_expr *expr, const char *wanted, const char *text)
@@ -277,9 +294,15 @@ static const uint64_t *vports_of_open_pattern(struct vport_bitmaps *vports, cons
 		return bits;
 	bits = new_bitmap(vports);
 	for (size_t i = 0; i < vports->nr; i++)
-		if (name_matches(pattern, vports->items[i].name, meter_of_open_pattern(vports)))
+		if (name_matches(pattern, &vports->items[i], meter_of_open_pattern(vports)))
 			bitmap_set(bits, i);
 	return hash_table_add_name(vports->arena, &vports->name_patterns, pattern, bits);
+}
+
+/* Whether the name is that of a machine outside, which some VM may have become. */
+static bool may_have_moved(const struct vport_bitmaps *vports, const char *name)
+{
+	return name_is_machine(name) && hash_table_find_name(&vports->by_tag, MACHINE_TAG);
 }
 
 static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *pattern,
@@ -288,7 +311,7 @@ static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *
 	uint64_t *bits = scratch_bitmap(vports, 0);
 	const size_t nr = vports->nr;
 
-	if (!strpbrk(pattern, "*?") && !vports->aliases) {
+	if (!strpbrk(pattern, "*?") && !vports->aliases && !may_have_moved(vports, pattern)) {
 		const struct policy_vport *vport = hash_table_find_name(&vports->by_name, pattern);
 
 		if (vport)
@@ -298,7 +321,7 @@ static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *
 	if (!own)
 		return vports_of_open_pattern(vports, pattern);
 	for (size_t i = next_set_bit(own, 0, nr); i < nr; i = next_set_bit(own, i + 1, nr))
-		if (name_matches(pattern, vports->items[i].name, vports->meter))
+		if (name_matches(pattern, &vports->items[i], vports->meter))
 			bitmap_set(bits, i);
 	return bits;
 }
@@ -576,7 +599,7 @@ static bool operand_selects(const struct vport_query *query, const struct operan
 	case OPERAND_ANY_VPORT:
 		return operand->with_machines || !vport_is_machine(query->vport);
 	case OPERAND_VPORT:
-		return name_matches(operand->pattern, query->vport->name, NULL);
+		return name_matches(operand->pattern, query->vport, NULL);
 	case OPERAND_VM:
 		return vm_matches(operand, query->vport, NULL);
 	case OPERAND_NETWORK:

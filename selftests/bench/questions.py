@@ -97,13 +97,16 @@ def mixed_estate(applications: int) -> Files:
             "vports": "".join(lines)}
 
 
-def ask(words: str, folder: str) -> Cost:
-    child = subprocess.Popen([place.BUILD + "/dfwctl", *words.split(), "--vports", "vports"],
-                             cwd=folder, stdout=subprocess.DEVNULL)
+def cost_of(command: list[str], folder: str) -> Cost:
+    child = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL)
     _, child.returncode, use = os.wait4(child.pid, 0)
     if child.returncode:
-        raise RuntimeError(f"dfwctl {words} has failed")
+        raise RuntimeError(f"{' '.join(command)} has failed")
     return Cost(1000 * (use.ru_utime + use.ru_stime), use.ru_maxrss / 1024)
+
+
+def ask(words: str, folder: str) -> Cost:
+    return cost_of([place.BUILD + "/dfwctl", *words.split(), "--vports", "vports"], folder)
 
 
 def median_cost(costs: list[Cost]) -> Cost:

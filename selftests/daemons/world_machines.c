@@ -202,13 +202,18 @@ static void test_refusals(void)
 				       "{'name':'nas1','tag_changes':{'role':'NAS'}}"),
 			     "error"));
 	}
-	TEST("a vport that gets its address wins, and `status` says so")
+	TEST("a vport that gets its address wins once its VM runs, and `status` says so")
 	{
+		uint32_t device;
+
 		CHECK(does("status") && adds_idle("heir", 1, "10.77.0.50"));
-		CHECK(!reaches(NAS, 1, 80));
+		CHECK(reaches(NAS, 1, 80) && does("status"));
+		device = kernel_add_device("heir");
+		CHECK(soon_reaches(NAS, 1, 80, false));
 		CHECK(fails("status", 1, "machine nas1: vport heir has 10.77.0.50 too"));
 		CHECK(shows("machine list", "conflict: vport heir"));
 		CHECK(does("machine set nas1 --tag +rack=7"));
+		kernel_remove_device(device);
 		CHECK(does("vport del heir") && reaches(NAS, 1, 80) && does("status"));
 	}
 	TEST("a vport of its name changes nothing")
@@ -324,14 +329,14 @@ static struct model {
 } model;
 
 /* The router keeps its prefix only while no other vport has an address in it. */
-static bool is_vports(int address)
+static bool is_routed(int address)
 {
 	bool keeps_prefix = model.has_router;
 
 	for (int i = ROUTED; i < NUMBER; i++)
 		if (model.has_vport[i])
 			keeps_prefix = false;
-	return model.has_vport[address - FIRST] || (keeps_prefix && address >= FIRST + ROUTED);
+	return keeps_prefix && address >= FIRST + ROUTED;
 }
 
 static int machine_at(int address)
@@ -349,7 +354,8 @@ static void put_machine(int number, int address)
 				   model.machines[number].address ? "set" : "add", number, address,
 				   is_nas ? "nas" : "printer");
 
-	if (!keeps_address && (is_vports(address) || machine_at(address) >= 0)) {
+	if (!keeps_address &&
+	    (model.has_vport[address - FIRST] || is_routed(address) || machine_at(address) >= 0)) {
 		CHECK(fails(command, 2, "belongs to"));
 		return;
 	}
@@ -399,7 +405,7 @@ static bool follows_model(int nr_hosts)
 	for (int address = FIRST; address < FIRST + NUMBER; address++) {
 		const int number = machine_at(address);
 		const bool wanted =
-			number >= 0 && model.machines[number].is_nas && !is_vports(address);
+			number >= 0 && model.machines[number].is_nas && !is_routed(address);
 
 		for (int h = 0; h < nr_hosts; h++)
 			if (passes_on(h, address, 80) != wanted)
@@ -461,6 +467,7 @@ static void test_backups(void)
 		CHECK(restores_on_new_disk(0));
 		syncd_start(0);
 		CHECK(soon_reaches(NAS, 1, 80, true));
+		poll(NULL, 0, SPREAD_MS);
 	}
 }
 
@@ -571,6 +578,100 @@ static bool nothing_is_imported(void)
 	       !has_words(printed, "shelf");
 }
 
+/* ---- Moving in. world_waves.c has the whole way. --------------------------------------------- */
+
+#define LAB_MAC "02:00:00:00:77:3c" /* that of dual_side(LAB) */
+#define LAB	60
+
+static bool guest_sends(uint32_t device)
+{
+	const struct frame frame = tcp_frame(LAB, false, new_syn(7000));
+
+	poll(NULL, 0, 1000);
+	return device_passes(device, false, &frame);
+}
+
+static bool platform_adds_lab(const char *follower, const char *more_tags)
+{
+	const char *request = text("{\"name\":\"guest\",\"dev\":\"guest\",\"macs\":[\"" LAB_MAC
+				   "\"],\"platform\":{},"
+				   "\"tags\":{\"dfw-follow\":\"%s\",\"dfw-id\":\"7/net0\"%s}}",
+				   follower, more_tags);
+
+	return host_asks("vport-add", json_loads(request, 0, NULL));
+}
+
+static void test_arrivals(void)
+{
+	const uint32_t device = kernel_add_device("guest");
+
+	TEST("a VM with a machine's address is in quarantine if it would escape a denial")
+	{
+		CHECK(does("machine add lab --ip 10.77.0.60 --tag role=lab"));
+		CHECK(does("vport add guest --dev guest --mac " LAB_MAC " --ip 10.77.0.60"));
+		CHECK(!guest_sends(device) && !reaches(LAB, 1, 83) && !reaches(LAB, 1, 82));
+		CHECK(soon_shows("drops", "dfw/unannounced"));
+		CHECK(fails("machine del lab", 2, "base/lab"));
+		CHECK(fails("status", 1, "dfwctl vm set manual/guest --tag +dfw-machine=lab"));
+	}
+	TEST("with the machine's tags by hand it is free, and the machine may go")
+	{
+		CHECK(does("vm set guest --tag +role=lab") && guest_sends(device));
+		CHECK(does("machine del lab --dry-run"));
+		CHECK(does("vm set guest --tag -role --force=lost-denial") && !guest_sends(device));
+	}
+	TEST("the command that status names makes it that machine")
+	{
+		CHECK(does("vm set manual/guest --tag +dfw-machine=lab") && guest_sends(device));
+		CHECK(does("status") && !reaches(LAB, 1, 83) && reaches(LAB, 1, 82));
+		CHECK(fails("vm set guest --tag -role", 2, "comes from machine lab"));
+		CHECK(does("machine set lab --tag +app=shop") && reaches(LAB, 1, 81));
+	}
+	TEST("an import that names both changes the machine")
+	{
+		CHECK(writes(INVENTORY, "name,ip,app\nlab,10.77.0.60,crm\n"));
+		CHECK(does("vm import " INVENTORY " --outside") && !reaches(LAB, 1, 81));
+	}
+	TEST("it keeps the tags of a machine that is deleted")
+	{
+		CHECK(does("machine del lab") && !reaches(LAB, 1, 83));
+		CHECK(soon_shows("vm show guest", "tags.role lab operator"));
+		CHECK(does("vport del guest") && does("vm forget guest"));
+	}
+	TEST("no MAC proves anything of a tenant's guest")
+	{
+		CHECK(does("machine add nas2 --ip 10.77.0.60 --mac " LAB_MAC " --tag role=nas"));
+		CHECK(does("wave add one nas2"));
+		CHECK(platform_adds_lab("proxmox", ",\"dfw-owned\":\"yes\"") &&
+		      !guest_sends(device));
+		CHECK(fails("status", 1, "--tag +dfw-machine=nas2") && does("vport del guest"));
+		CHECK(platform_adds_lab("incus", "") && !guest_sends(device));
+		CHECK(does("vport del guest"));
+		CHECK(platform_adds_lab("proxmox", "") && guest_sends(device));
+	}
+	TEST("a wave takes only machines that a guest can be told to be")
+	{
+		CHECK(fails("wave add two nas1", 2, "a wave needs its MAC"));
+		CHECK(fails("wave add two nas2 nosuch", 2, "no machine outside matches"));
+		CHECK(fails("wave cancel one", 2, "would be in quarantine"));
+		CHECK(does("vport del guest") && does("machine add replica --mac " LAB_MAC));
+		CHECK(fails("wave add two replica", 2, "only one of them"));
+		CHECK(does("machine del replica") && does("machine del nas2"));
+	}
+	kernel_remove_device(device);
+	TEST("a drop for a stopped peer is not blamed on a group that lacks it")
+	{
+		CHECK(adds_idle("idle", 1, "10.77.0.60"));
+		CHECK(soon_reaches(LAB, 1, 83, false));
+		CHECK(soon_shows("drops --last 1", "dfw/stopped-peer"));
+		CHECK(shows("trace --from 10.77.0.60 --to vm1 tcp 83",
+			    "no single running VM*dfw/stopped-peer"));
+		CHECK(does("vm set idle --tag role=lab") && !reaches(LAB, 1, 83));
+		CHECK(soon_shows("drops --last 1", "base/lab"));
+		CHECK(does("vport del idle") && does("vm forget idle"));
+	}
+}
+
 static void test_import_refusals(void)
 {
 	/* Each follows two rows that are in order. */
@@ -661,6 +762,7 @@ int main(int argc, char **argv)
 	test_rules();
 	test_refusals();
 	test_analyses();
+	test_arrivals();
 	TEST("random changes of machines and vports give each address the tags of a model")
 	{
 		run_at_random(1, 150);

@@ -40,6 +40,7 @@ it "the bench measures a large policy" has_rows "estate --shrink 100" \
 it "the bench measures an estate beside OVN" has_rows "beside-ovn questions --shrink 30" \
     "beside OVN, a changed tag, dfw / OVN" "beside OVN, vm list, beside a tenth of the VMs" \
     "estate, lint / OVN's first apply"
+it "the bench measures an import of NSX" has_rows "nsx-import --shrink 50" "import nsx"{,", memory"}
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
 it "the bench measures lists in a cluster" has_rows "list-costs --shrink 10" \
     "a million addresses, memory / nft" "a million addresses, apply / without"

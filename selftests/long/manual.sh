@@ -84,7 +84,7 @@ page how-to/libvirt "OpenNebula and CloudStack"
 
 # These pages need a cluster or a fresh machine.
 for script in long/bed_{proxmox_tutorial,suricata} netns/{readme,recipes,segment} \
-    netns/{inventory,second_day} long/repo; do
+    netns/{inventory,leave_vmware,second_day} long/repo; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done
 for platform in libvirt proxmox; do

@@ -121,6 +121,16 @@ substitutes_name() {
         runs a machine del "$LONG_NAME" && has_machines b '{"nas": {"b": "2"}}'
 }
 it "the old host knows a machine whose name is too long for it" substitutes_name
+# The old host must decode the entry of a VM that has moved in, and its edit must leave the wave.
+moves_in() {
+    runs a machine add moving --ip 10.20.0.4 --mac 02:00:00:00:00:44 --tag d=4 &&
+        runs a wave add first moving && runs a vport add copy --mac 02:00:00:00:00:44 &&
+        runs b machine set moving --tag +e=5 &&
+        until_true 30 shows b 'any(.name == "copy" and .tags.d == "4" and .tags.e == "5")' \
+            vport list &&
+        runs a vport del copy && runs a machine del moving && has_machines b '{"nas": {"b": "2"}}'
+}
+it "the old host knows the tags of a VM that is a machine outside" moves_in
 has_left() { shows "$1" 'all(.name != "gone")' vport list; }
 changes_gone() {
     runs a vport add gone "${GONE[@]}" && shows a '.tags == {"x": "1", "y": "1"}' vm show gone &&

@@ -37,6 +37,7 @@ OF_OWNER='.flows, .live_flows, .max_flows,
 OF_OWNER+=', .pattern'
 OF_CLUSTER='.conflict, .ended, .by_pattern, .plain, .vm_stopped'
 echo -e '*filter\n:INPUT DROP [0:0]\n-A INPUT -p tcp --dport 22 -j ACCEPT\nCOMMIT' >rules.v4
+echo '{"virtual_machines": [], "results": [{"resource_type": "Group", "id": "web"}]}' >nsx.json
 
 # "@N" stands for the option --host with the host of VM N. The scenario ends as it began, but for
 # generations and counters.
@@ -61,6 +62,12 @@ scenario() {
     changes vm import first.csv --outside --dry-run
     changes vm import first.csv --outside
     changes vm import second.csv
+    changes machine set nas1 --mac 02:00:00:00:99:50
+    changes wave add first role=nas
+    reads wave list
+    reads wave export nsx.json
+    changes wave finish first
+    changes wave cancel first
     changes machine del nas1
     reads group show web
     sends

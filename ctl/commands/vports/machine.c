@@ -20,6 +20,23 @@ static const char *tags_text(struct arena *arena, const struct string_map *tags)
 	return texts.nr ? strings_joined(arena, &texts, ",") : "-";
 }
 
+const char *machine_state_text(struct arena *arena, const struct machine_info *info)
+{
+	const struct machine_guest *guest = info->guest;
+	const char *vm;
+
+	if (!guest)
+		return "outside";
+	vm = arena_printf(arena, "VM %s", guest->vm);
+	if (guest->host)
+		vm = arena_printf(arena, "%s on host %s", vm, guest->host);
+	if (!guest->runs)
+		return arena_printf(arena, "outside; its copy, %s, is stopped", vm);
+	if (guest->unannounced)
+		return arena_printf(arena, "in quarantine as %s, which came unannounced", vm);
+	return arena_printf(arena, "moved in as %s", vm);
+}
+
 static enum exit_status print_machines(const struct invocation *call,
 				       const struct machine_info_list *machines)
 {
@@ -37,6 +54,8 @@ static enum exit_status print_machines(const struct invocation *call,
 		table_cell(table, COLOR_NONE, "%s", tags_text(&arena, &machine->tags));
 		if (info->conflict)
 			table_cell(table, COLOR_RED, "conflict: %s", info->conflict);
+		else if (info->guest)
+			table_cell(table, COLOR_NONE, "%s", machine_state_text(&arena, info));
 		else
 			table_cell(table, COLOR_NONE, "filtered at its peers");
 	}
@@ -57,8 +76,14 @@ static enum exit_status print_machine(const struct invocation *call,
 	_cleanup_arena_ struct arena arena = {};
 
 	(void)call;
-	printf("machine %s: outside; only its peers' vports filter its traffic\n", machine->name);
+	printf("machine %s: %s\n", machine->name,
+	       info->guest ? machine_state_text(&arena, info)
+			   : "outside; only its peers' vports filter its traffic");
 	printf("  IP addresses  %s\n", strings_joined(&arena, &machine->ips, " "));
+	if (machine->macs.nr)
+		printf("  MACs          %s\n", strings_joined(&arena, &machine->macs, " "));
+	if (machine->wave)
+		printf("  wave          %s\n", machine->wave);
 	if (machine->network)
 		printf("  network       %s\n", machine->network);
 	printf("  tags          %s\n", tags_text(&arena, &machine->tags));
@@ -86,6 +111,10 @@ static struct string_list words_of_machine(struct arena *arena, const struct mac
 		return words;
 	list_for_each (ip, &machine->ips)
 		*list_push(arena, &words) = *ip;
+	list_for_each (mac, &machine->macs)
+		*list_push(arena, &words) = *mac;
+	if (machine->wave)
+		*list_push(arena, &words) = arena_printf(arena, "wave %s", machine->wave);
 	if (machine->network)
 		*list_push(arena, &words) = arena_printf(arena, "network %s", machine->network);
 	list_for_each (tag, &machine->tags)
@@ -140,8 +169,11 @@ static enum exit_status run_machine_edit(const struct invocation *call)
 #define IP_OPTION(text, ...) \
 	TEXT_OPTION("--ip", "ADDR", text, .key = "ips", .repeats = true, __VA_ARGS__)
 
+#define MAC_OPTION(text) TEXT_OPTION("--mac", "MAC", text, .key = "macs", .repeats = true)
+
 static const struct option_spec add_options[] = {
-	IP_OPTION("an IP address of the machine", .required = true),
+	IP_OPTION("an IP address of the machine", .required = true, .unless = "--mac"),
+	MAC_OPTION("a MAC of the machine, by which a wave finds its VM"),
 	TEXT_OPTION("--tag", "K=V", "a tag; separate several tags with commas", .repeats = true),
 	TEXT_OPTION("--network", "NAME", "its network, if it is not in the default address space"),
 	DRY_RUN_OPTION,
@@ -154,7 +186,8 @@ const struct command machine_add_command = {
 	OPTIONS(add_options),
 	.details = "Rules then select the machine, such as a storage array, by its tags. Only its "
 		   "peers are filtered, so it can forge addresses and reach other such machines. A "
-		   "vport that is given or leases its address takes it over. In a cluster, run "
+		   "running VM that is given or leases its address takes it over, but is in "
+		   "quarantine if it would escape a denial. In a cluster, run "
 		   "this on an operator host.",
 	.operation = "machine-add",
 	.run = run_machine_edit,
@@ -162,6 +195,8 @@ const struct command machine_add_command = {
 
 static const struct option_spec set_options[] = {
 	IP_OPTION("all its addresses; +ADDR adds one, and -ADDR removes one"),
+	MAC_OPTION("all its MACs; +MAC adds one, and -MAC removes one"),
+	TEXT_OPTION("--wave", "WAVE", "the wave in which it moves in; '' for none"),
 	TEXT_OPTION("--tag", "K=V", "all its tags; +K=V sets one, and -K removes one",
 		    .repeats = true),
 	VALUE_OPTIONS,

@@ -3,12 +3,14 @@
 #include <ctype.h>
 
 #include "ctl/cli/client.h"
-#include "ctl/cli/input.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/vports/machine.h"
 #include "common/base/hash_table.h"
-#include "import/assets.h"
+#include "ctl/commands/vports/inventory_file.h"
+#include "import/nsx/spelling.h"
+#include "libdfw/model/vports/settings.h"
+#include "policy/machine_tags.h"
 #include "ops/vports/vms.h"
 #include "ctl/commands/vports/vport.h"
 #include "ctl/cli/remote.h"
@@ -44,14 +46,18 @@ struct vm_import {
 	const struct invocation *call;
 	struct arena *arena;
 	const char *file;
-	struct hash_table vms_by_name; /* struct vm_matches, by name and by id */
-	struct hash_table vms_by_stem; /* struct vm_info, also of those that are gone */
+	struct hash_table vms_by_name;	  /* struct vm_matches, by name and by id */
+	struct hash_table vms_by_stem;	  /* struct vm_info, also of those that are gone */
+	struct hash_table vms_by_mac;	  /* struct vm_info */
+	struct hash_table vms_by_machine; /* struct vm_info, by the machine that each is or was */
 	struct hash_table machines_by_name;
 	struct hash_table assets_by_id; /* the row for each VM or machine */
 	size_t nr_errors;
 	size_t nr_vms_with_addresses;
 	struct string_list kept_tags;	    /* the platforms' tags whose cells are empty */
 	struct string_list without_address; /* the VMs of another hypervisor that are left out */
+	struct string_list finished;	    /* those that have moved in for good */
+	struct string_list namesakes; /* the VMs that are called like a machine, and are another */
 	struct vm_set_arguments vms;
 	struct imported_assets result;
 };
@@ -86,23 +92,13 @@ static enum exit_status read_inventory_file(const struct vm_import *import, stru
 		.lists = given_tag_columns(import, "--list"),
 		.network = given_value(import->call, "--network"),
 	};
-	_cleanup_free_ char *text = NULL;
-	enum exit_status status;
 	const char *column;
-	size_t bytes;
-	int r;
 
 	for (size_t n = 0; (column = given_nth(import->call, "--ip", n)); n++)
 		*list_push(import->arena, &columns.ips) = column;
-	status = input_read(import->file, TABLE_FILE_MAX_BYTES, &text, &bytes);
-	if (status != EXIT_DONE)
-		return status;
-	log_set_level(LOG_CRIT); /* keep fail() from printing each step of the error */
-	r = assets_read(import->arena, import->file, text, bytes, &columns, assets);
-	log_set_level(LOG_INFO);
-	if (r < 0)
-		return input_error("%s; nothing was changed", failure_text(r));
-	return EXIT_DONE;
+	for (size_t n = 0; (column = given_nth(import->call, "--mac", n)); n++)
+		*list_push(import->arena, &columns.macs) = column;
+	return inventory_file_read(import->arena, import->file, &columns, assets);
 }
 
 static void index_vm(struct vm_import *import, const char *name, const struct vm_info *vm)
@@ -112,6 +108,23 @@ static void index_vm(struct vm_import *import, const char *name, const struct vm
 							 arena_new(arena, struct vm_matches, 1));
 
 	*list_push(arena, matches) = vm;
+}
+
+static void index_origin(struct vm_import *import, struct vm_info *vm)
+{
+	const char *machine = string_map_get(&vm->in_force.tags, MACHINE_TAG);
+	struct arena *arena = import->arena;
+
+	if (machine)
+		hash_table_add_name(arena, &import->vms_by_machine, machine, vm);
+	list_for_each (setting, &vm->settings) {
+		struct string_list macs = {};
+
+		if (streq(setting->setting, "macs"))
+			macs = list_items(arena, setting->value);
+		list_for_each (mac, &macs)
+			hash_table_add_name(arena, &import->vms_by_mac, *mac, vm);
+	}
 }
 
 /* Returns a name in lower case, and without a domain. */
@@ -144,6 +157,7 @@ static enum exit_status read_vms(struct vm_import *import, bool current)
 	list_for_each (vm, &vms) {
 		index_vm(import, vm->id, vm);
 		index_vm(import, vm->name, vm);
+		index_origin(import, vm);
 		hash_table_add_name(import->arena, &import->vms_by_stem,
 				    stem_of(import->arena, vm->name), vm);
 	}
@@ -247,20 +261,68 @@ static void plan_vm(struct vm_import *import, const struct asset *asset, const s
 		*list_push(arena, &import->result.vms) = retagged;
 }
 
+/* Returns all tags of a machine that NSX describes. Of a stopped VM, it knows only the own ones. */
+static struct string_map *whole_tags(struct arena *arena, const struct asset *asset,
+				     const struct machine *machine)
+{
+	struct string_map *tags = arena_new(arena, struct string_map, 1);
+
+	list_for_each (tag, &machine->tags)
+		if (!asset->ips.nr && begins_with(tag->key, NSX_TAG_PREFIX))
+			*list_push(arena, tags) = *tag;
+	list_for_each (tag, &asset->tags)
+		settings_put(arena, tags, tag->key, tag->value);
+	return tags;
+}
+
+/* Returns the machine's addresses after the row. Its primary one leaves those of other NICs. */
+static struct string_list *addresses_after(struct arena *arena, const struct asset *asset,
+					   const struct machine *machine)
+{
+	struct string_list *ips = arena_new(arena, struct string_list, 1);
+
+	list_for_each (ip, &machine->ips)
+		if (asset->has_only_primary_ip && machine->ips.nr > 1)
+			string_list_add(arena, ips, *ip);
+	list_for_each (ip, &asset->ips)
+		string_list_add(arena, ips, *ip);
+	return ips;
+}
+
+static struct machine_edit edit_of_machine(struct vm_import *import, struct asset *asset,
+					   const struct machine *machine)
+{
+	struct arena *arena = import->arena;
+	struct machine_edit edit = {
+		.settings = {.name = machine->name, .network = asset->network},
+		.place = arena_printf(arena, "%s:%u", import->file, asset->line),
+	};
+
+	if (asset->has_all_tags)
+		edit.settings.tags = whole_tags(arena, asset, machine);
+	else
+		edit.settings.tag_changes = asset->tags;
+	if (asset->has_ips)
+		edit.settings.ips = addresses_after(arena, asset, machine);
+	if (asset->macs.nr)
+		edit.settings.macs = &asset->macs;
+	return edit;
+}
+
 static void plan_machine(struct vm_import *import, struct asset *asset)
 {
 	struct arena *arena = import->arena;
 	const char *name = machine_plain_name(asset->name);
-	const bool exists = hash_table_find_name(&import->machines_by_name, name);
-	const struct vm_info *alike =
-		hash_table_find_name(&import->vms_by_stem, stem_of(arena, asset->name));
-	struct machine_edit edit = {
-		.settings = {.name = name, .network = asset->network, .tag_changes = asset->tags},
-		.place = arena_printf(arena, "%s:%u", import->file, asset->line),
-	};
+	const struct machine_info *exists = hash_table_find_name(&import->machines_by_name, name);
+	const struct machine machine = exists ? exists->machine : (struct machine){.name = name};
+	const bool is_unknown = !exists && !asset->ips.nr && !asset->macs.nr;
+	const struct vm_info *alike = NULL;
 
-	if (asset->has_ips)
-		edit.settings.ips = &asset->ips;
+	/* MACs tell a machine from a VM with a similar name. */
+	if (!asset->macs.nr)
+		alike = hash_table_find_name(&import->vms_by_stem, stem_of(arena, asset->name));
+	if (!machine.ips.nr && !asset->ips.nr && asset->is_from_hypervisor)
+		*list_push(arena, &import->without_address) = asset->name;
 	if (!given(import->call, "--outside") && exists)
 		refuse_asset(import, asset, "%s is a machine outside, which needs --outside", name);
 	else if (alike && !exists && !alike->vports.nr)
@@ -275,30 +337,76 @@ static void plan_machine(struct vm_import *import, struct asset *asset)
 			     asset->name, alike->name);
 	else if (!given(import->call, "--outside"))
 		refuse_asset(import, asset, "there is no VM \"%.80s\"", asset->name);
-	else if (!exists && !asset->ips.nr && asset->is_from_hypervisor)
-		*list_push(arena, &import->without_address) = asset->name;
-	else if (!exists && !asset->ips.nr)
+	else if (is_unknown && !asset->is_from_hypervisor)
 		refuse_asset(import, asset,
 			     "there is no VM \"%.80s\", and a machine outside needs an address",
 			     asset->name);
-	else if (is_first_row(import, asset, arena_printf(arena, POLICY_MACHINE "%s", name)))
-		*list_push(arena, &import->vms.machines) = edit;
+	else if (!is_unknown &&
+		 is_first_row(import, asset, arena_printf(arena, POLICY_MACHINE "%s", name)))
+		*list_push(arena, &import->vms.machines) = edit_of_machine(import, asset, &machine);
+}
+
+static const struct vm_info *vm_with_mac(const struct vm_import *import, const struct asset *asset)
+{
+	list_for_each (mac, &asset->macs) {
+		const struct vm_info *vm = hash_table_find_name(&import->vms_by_mac, *mac);
+
+		if (vm)
+			return vm;
+	}
+	return NULL;
+}
+
+/* Plans a row that describes a machine outside even if a VM has its name: it is one already, or it
+ * runs on the other hypervisor. Returns false for any other row. */
+static bool plan_original(struct vm_import *import, struct asset *asset)
+{
+	const struct machine_info *info =
+		hash_table_find_name(&import->machines_by_name, asset->name);
+	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
+	const bool runs_outside = asset->is_from_hypervisor && asset->macs.nr && asset->ips.nr;
+	const bool is_namesake =
+		info && vms && !(info->guest && streq(info->guest->id, vms->items[0]->id));
+
+	if (!given(import->call, "--outside") || (!info && !runs_outside))
+		return false;
+	/* A row with nothing but tags may mean either. */
+	if (is_namesake && !asset->ips.nr && !asset->is_from_hypervisor)
+		return false;
+	if (is_namesake)
+		*list_push(import->arena, &import->namesakes) = vms->items[0]->id;
+	plan_machine(import, asset);
+	return true;
 }
 
 static void plan_asset(struct vm_import *import, struct asset *asset)
 {
 	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
+	const bool is_machine = hash_table_find_name(&import->machines_by_name, asset->name);
+	const struct vm_info *moved = hash_table_find_name(&import->vms_by_machine, asset->name);
+	const struct vm_info *copy = is_machine ? NULL : vm_with_mac(import, asset);
 
-	if (!vms)
+	/* The other hypervisor lists an original until it is deleted, with the tags that it had. */
+	if (moved && !is_machine && asset->is_from_hypervisor) {
+		*list_push(import->arena, &import->finished) = asset->name;
+		return;
+	}
+	if (plan_original(import, asset))
+		return;
+	if (moved)
+		plan_vm(import, asset, moved);
+	else if (copy)
+		plan_vm(import, asset, copy);
+	else if (!vms)
 		plan_machine(import, asset);
 	else if (vms->nr > 1)
 		refuse_asset(import, asset,
 			     "several VMs are called %s: give an id, such as %s or %s", asset->name,
 			     vms->items[0]->id, vms->items[1]->id);
-	else if (hash_table_find_name(&import->machines_by_name, asset->name))
+	else if (is_machine)
 		refuse_asset(import, asset,
 			     "%1$s is a VM and a machine outside: write %2$s or " POLICY_MACHINE
-			     "%1$s, or run `dfwctl machine del %1$s`",
+			     "%1$s",
 			     asset->name, vms->items[0]->id);
 	else
 		plan_vm(import, asset, vms->items[0]);
@@ -321,9 +429,22 @@ static enum exit_status plan_import(struct vm_import *import, const struct asset
 				     strings_joined(arena, &assets->unused, ", "));
 	if (import->without_address.nr)
 		*list_push(arena, notes) = arena_printf(
-			arena, "no rule knows these %zu VMs, since they have no address: %.400s",
+			arena,
+			"no rule knows these %zu VMs outside, since they have no address: %.400s",
 			import->without_address.nr,
 			strings_joined(arena, &import->without_address, ", "));
+	if (import->finished.nr)
+		*list_push(arena, notes) = arena_printf(
+			arena,
+			"these %zu rows are not used, since their VMs have moved in for good: "
+			"%.400s",
+			import->finished.nr, strings_joined(arena, &import->finished, ", "));
+	if (import->namesakes.nr)
+		*list_push(arena, notes) =
+			arena_printf(arena,
+				     "these VMs are not changed, since their rows describe "
+				     "machines outside of the same name: %.400s",
+				     strings_joined(arena, &import->namesakes, ", "));
 	if (import->kept_tags.nr)
 		*list_push(arena, notes) =
 			arena_printf(arena, "an empty cell does not remove a platform's tag: %s",
@@ -409,6 +530,7 @@ static const struct option_spec import_options[] = {
 	{.name = "--outside", .help = "a row that names no VM is a machine outside"},
 	TEXT_OPTION("--ip", "COLUMN", "a column with the addresses of such a machine",
 		    .repeats = true),
+	TEXT_OPTION("--mac", "COLUMN", "a column with its MACs", .repeats = true),
 	TEXT_OPTION("--network", "COLUMN", "the column with its network"),
 	{.name = "--dry-run", .help = "only show what would change"},
 	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),

@@ -139,7 +139,7 @@ static void yield_prefixes(struct listing *listing)
 	for (size_t i = 0; i < listing->nr_candidates; i++) {
 		const struct candidate *owner = &listing->candidates[i];
 
-		if (owner->liveness == LIVENESS_ENDED)
+		if (owner->liveness == LIVENESS_ENDED || owner->poses_as)
 			continue;
 		for (size_t k = 0; k < owner->vport->nr_prefixes; k++)
 			if (owner->vport->prefixes[k].bits < DFW_ADDR_BITS)
@@ -291,7 +291,7 @@ static int resolve_listing(struct listing *listing, const struct policy *policy,
 		candidate_check_grant(&listing->candidates[i], policy);
 		listing->vports[i].ambiguous = listing->candidates[i].liveness < least;
 	}
-	r = claims_resolve(listing->candidates, listing->nr, ambiguous, &nr_ambiguous);
+	r = claims_resolve(policy, listing->candidates, listing->nr, ambiguous, &nr_ambiguous);
 	for (size_t i = 0; i < listing->nr; i++)
 		if (listing->candidates[i].blocked && !listing->candidates[i].remote) {
 			listing->vports[i].tags = &quarantine;
@@ -454,11 +454,10 @@ void inventory_reserve(struct inventory *inventory, size_t nr)
 	inventory->unresolved.candidates = arena_new(&inventory->arena, struct candidate, nr);
 }
 
-void inventory_add(struct inventory *inventory, const struct vport_spec *spec)
+static void add_copy(struct inventory *inventory, struct policy_vport vport,
+		     struct candidate candidate)
 {
 	struct listing *all = &inventory->unresolved;
-	struct policy_vport vport = vport_of_spec(spec);
-	struct candidate candidate = local_candidate(spec, NULL);
 	struct listing given = {.vports = &vport, .candidates = &candidate, .nr = 1}, copy = {};
 	_cleanup_(encoded_free) struct encoded message = {};
 
@@ -467,6 +466,18 @@ void inventory_add(struct inventory *inventory, const struct vport_spec *spec)
 		out_of_memory();
 	all->vports[all->nr] = copy.vports[0];
 	all->candidates[all->nr++] = copy.candidates[0];
+}
+
+void inventory_add(struct inventory *inventory, const struct vport_spec *spec)
+{
+	add_copy(inventory, vport_of_spec(spec), local_candidate(spec, NULL));
+}
+
+void inventory_add_machine(struct inventory *inventory, const struct machine *machine)
+{
+	_cleanup_free_ struct remote_vport *member = machine_as_remote(machine);
+
+	add_copy(inventory, member->vport, remote_candidate(member));
 }
 
 int inventory_complete(struct inventory *inventory)

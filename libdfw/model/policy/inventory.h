@@ -16,6 +16,8 @@
 #include "libdfw/model/vports/remote_list.h"
 #include "libdfw/model/vports/vm.h"
 
+struct machine;
+
 /* Whether the vport has an address in 240.0.0.0/4. */
 bool vport_has_reserved(const struct policy_vport *vport);
 
@@ -69,6 +71,8 @@ int inventory_read(struct inventory *inventory, const json_t *answer);
 void inventory_reserve(struct inventory *inventory, size_t nr);
 /* Adds a copy of what the analyses need of the spec, which is a small part of it. */
 void inventory_add(struct inventory *inventory, const struct vport_spec *spec);
+/* Likewise for a machine outside. */
+void inventory_add_machine(struct inventory *inventory, const struct machine *machine);
 /* Resolves the conflicts among the added vports. Returns 0 or -ENOMEM. */
 int inventory_complete(struct inventory *inventory);
 /* Frees the contents. This is safe on a zero-initialised struct. */

@@ -16,7 +16,9 @@
 #include "common/base/hash_table.h"
 #include "common/base/json.h"
 #include "common/base/util.h"
+#include "libdfw/model/vports/unannounced.h"
 #include "libdfw/model/vports/vport.h"
+#include "policy/machine_tags.h"
 
 /* the low bits of a vport's epoch (its ownership counter) are the owning host's id */
 #define EPOCH_HOST_MASK 0xffffff
@@ -28,7 +30,8 @@
 _Static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
 
 ENUM_DEFINE(claim_loss, [LOSS_ADDRESS] = "address", [LOSS_AMBIGUOUS] = "ambiguous",
-	    [LOSS_DUPLICATE] = "duplicate", [LOSS_NAME] = "name", [LOSS_RESERVED] = "reserved");
+	    [LOSS_DUPLICATE] = "duplicate", [LOSS_NAME] = "name", [LOSS_RESERVED] = "reserved",
+	    [LOSS_UNANNOUNCED] = "unannounced");
 RECORD_DEFINE(vport_conflict, VPORT_CONFLICT_FIELDS);
 
 /* Records that the vport has lost a conflict, unless it has already lost a more serious one. */
@@ -46,13 +49,13 @@ static void note_loss(struct candidate *loser, enum claim_loss loss,
 
 /* How strong a vport's claim to a name or an address is. The highest rank wins. */
 enum rank {
-	RANK_ENDED,   /* the vport was removed */
-	RANK_MACHINE, /* a machine outside never takes the address of a vport */
+	RANK_ENDED, /* the vport was removed */
 	RANK_VM_STOPPED,
 	RANK_DUPLICATE, /* the cluster log says that another VM had it first */
 	RANK_STALE,	/* learned on a host that has died since */
 	RANK_NO_DEVICE,
-	RANK_FRESH, /* only just claimed, by a VM on a non-operator host */
+	RANK_MACHINE, /* the original has its address, unless a copy of it runs */
+	RANK_FRESH,   /* only just claimed, by a VM on a non-operator host */
 	/* its host has more duplicate claims than the cluster log records individually */
 	RANK_OVER_QUOTA,
 	/* A learned address must not outrank RANK_OVER_QUOTA, since any host of the cluster can
@@ -89,7 +92,9 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 static void note_conflicts(const struct candidate *winner, enum rank won,
 			   const struct candidate *loser, enum rank lost)
 {
-	if (winner->entry && lost != RANK_MACHINE)
+	if (won == RANK_MACHINE || lost == RANK_MACHINE)
+		return;
+	if (winner->entry)
 		winner->entry->seems_duplicate |= winner->entry->duplicate_claim;
 	if (loser->entry && !(winner->remote && winner->remote->lost))
 		loser->entry->seems_duplicate |=
@@ -386,6 +391,17 @@ static bool loss_blocks_vm(const struct address_claim *claim)
 	return claim->rank == RANK_DUPLICATE || claim->rank == RANK_OVER_QUOTA;
 }
 
+/* Whether one of the two is a machine outside, and the other may well have its address, too: as the
+ * VM that the machine has become, or as one that is not in use. */
+static bool is_copy_of_machine(const struct address_claim *claim, const struct address_claim *best)
+{
+	const struct policy_vport *loser = claim->candidate->vport;
+
+	if (!vport_is_machine(loser))
+		return best->rank == RANK_MACHINE;
+	return streq(vport_machine_name(best->candidate->vport), vport_vm_name(loser));
+}
+
 /* Notes the conflict of a claim with the best one. `equal` is a conflicting claim that is as good
  * as the best, or NULL. */
 static void note_address_loss(const struct address_claim *claim, const struct address_claim *best,
@@ -395,6 +411,8 @@ static void note_address_loss(const struct address_claim *claim, const struct ad
 	const bool agrees = claims_agree(best, claim);
 	const struct candidate *other = agrees && equal ? equal->candidate : best->candidate;
 
+	if (is_copy_of_machine(claim, best))
+		return;
 	if (!agrees)
 		note_conflicts(best->candidate, best->rank, candidate, claim->rank);
 	if (equal) {
@@ -430,6 +448,54 @@ static void resolve_address(const struct address_claim *best, const struct addre
 		else if (!at->shared)
 			candidate->vport->lost_addresses |= 1U << at->index;
 	}
+}
+
+/* ---- Unannounced guests ---------------------------------------------------------------------- */
+
+/* It is blocked even while it is stopped, so that its first packet does not pass. */
+static void block_unannounced(struct candidate *guest, const char *machine,
+			      const struct dfw_addr *address)
+{
+	guest->blocked = true;
+	guest->poses_as = string_or(guest->poses_as, machine);
+	if (guest->liveness == LIVENESS_DEVICE)
+		note_loss(guest, LOSS_UNANNOUNCED, NULL, address);
+}
+
+/* A DHCP server passes an address on to another station, whose MAC then shows that it is one. */
+static bool may_be_machine(const struct address_claim *claim, const struct candidate *machine)
+{
+	const struct policy_vport *guest = claim->candidate->vport;
+
+	if (claim->shared || claim->rank == RANK_ENDED || vport_is_machine(guest) ||
+	    is_of_host(guest) || vport_machine_name(guest))
+		return false;
+	return !is_learned(claim) || !machine->remote->has_known_macs;
+}
+
+/* Leaves an address to a machine outside if a VM would escape its denials by taking it. The claims
+ * to that address are sorted before and afterwards. */
+static void guard_machine(const struct policy *policy, struct address_claim *first,
+			  const struct address_claim *end)
+{
+	const struct candidate *machine = NULL;
+
+	for (const struct address_claim *at = first; at < end && !machine; at++)
+		if (at->rank == RANK_MACHINE)
+			machine = at->candidate;
+	if (!machine)
+		return;
+	for (struct address_claim *at = first; at < end; at++) {
+		struct candidate *guest = at->candidate;
+
+		if (!guest->poses_as && may_be_machine(at, machine) &&
+		    guest_escapes_denial(policy, machine->vport, guest->vport))
+			block_unannounced(guest, vport_vm_name(machine->vport),
+					  claimed_address(at));
+		if (guest->poses_as)
+			at->rank = MIN(at->rank, (uint8_t)RANK_VM_STOPPED);
+	}
+	qsort(first, (size_t)(end - first), sizeof(*first), by_key_and_rank);
 }
 
 /* Whether the address counts for the claim's vport. Valid once all address spaces are resolved. */
@@ -501,8 +567,8 @@ static bool filter_vport(struct claim_filter *filter, const struct policy_vport 
 }
 
 /* Like claims_resolve(), for the candidates that may conflict. Sorts the array. */
-static int resolve_contested(struct candidate **sorted, size_t nr, struct space_address *ambiguous,
-			     size_t *nr_ambiguous)
+static int resolve_contested(const struct policy *policy, struct candidate **sorted, size_t nr,
+			     struct space_address *ambiguous, size_t *nr_ambiguous)
 {
 	_cleanup_free_ struct address_claim *claims = NULL;
 	struct address_claim *last;
@@ -525,6 +591,7 @@ static int resolve_contested(struct candidate **sorted, size_t nr, struct space_
 		if (end - first == 1)
 			continue;
 		conflicts += (int)(end - first);
+		guard_machine(policy, claims + (first - claims), end);
 		resolve_address(first, end);
 	}
 	/* A trunk that loses an address in one address space loses it in all, even where there is
@@ -545,8 +612,8 @@ static int resolve_contested(struct candidate **sorted, size_t nr, struct space_
 	return conflicts;
 }
 
-int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
-		   size_t *nr_ambiguous)
+int claims_resolve(const struct policy *policy, struct candidate *candidates, size_t nr,
+		   struct space_address *ambiguous, size_t *nr_ambiguous)
 {
 	_cleanup_free_ struct candidate **contested = calloc(nr + 1, sizeof(struct candidate *));
 	struct claim_filter filter = {.nr_words = 1};
@@ -560,6 +627,11 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 	if (!filter.words)
 		return -ENOMEM;
 	for (size_t i = 0; i < nr; i++) {
+		const struct policy_vport *vport = candidates[i].vport;
+		const char *machine = tags_get(vport->tags, vport->nr_tags, UNANNOUNCED_TAG);
+
+		if (machine)
+			block_unannounced(&candidates[i], machine, NULL);
 		if (candidates[i].entry)
 			candidates[i].entry->seems_duplicate = false;
 		filter_vport(&filter, candidates[i].vport, true);
@@ -568,7 +640,7 @@ int claims_resolve(struct candidate *candidates, size_t nr, struct space_address
 		if (filter_vport(&filter, candidates[i].vport, false))
 			contested[nr_contested++] = &candidates[i];
 	free(filter.words);
-	return resolve_contested(contested, nr_contested, ambiguous, nr_ambiguous);
+	return resolve_contested(policy, contested, nr_contested, ambiguous, nr_ambiguous);
 }
 
 void candidate_yield_prefix(struct candidate *machine, const struct candidate *owner,
@@ -604,7 +676,9 @@ struct vport_conflict candidate_conflict(const struct candidate *candidate)
 		conflict.loss = LOSS_NONE;
 	if (candidate->address)
 		conflict.address = *candidate->address;
-	if (other && other->remote) {
+	if (candidate->loss == LOSS_UNANNOUNCED) {
+		conflict.vport = candidate->poses_as;
+	} else if (other && other->remote) {
 		conflict.vport = other->remote->vport.name;
 		conflict.host = other->remote->host;
 	} else if (other) {
@@ -626,6 +700,12 @@ const char *conflict_text(const struct vport_conflict *conflict, const char *hos
 			"it has a name, a tag or an address of the group " POLICY_RESERVED
 			" that no operator has granted, so its addresses get " AMBIGUOUS_TEXT
 			"; check it, and run `dfwctl vport grant %s` on an operator host",
+			conflict->vport);
+	if (conflict->loss == LOSS_UNANNOUNCED)
+		return arena_printf(
+			arena,
+			"it has a MAC or an address of machine %s, but came unannounced, "
+			"so it is in quarantine; `dfwctl status` names the remedy",
 			conflict->vport);
 	if (conflict->loss == LOSS_NAME)
 		return arena_printf(

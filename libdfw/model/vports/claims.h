@@ -28,6 +28,8 @@ enum claim_loss {
 	/* the conflicting vport has the name, and all addresses of this vport are ambiguous */
 	LOSS_NAME,
 	LOSS_RESERVED, /* it uses a reserved name, tag or address without an operator's grant */
+	/* its VM runs with the MAC or an address of a machine outside, and is blocked */
+	LOSS_UNANNOUNCED,
 };
 ENUM_DECLARE(claim_loss);
 
@@ -35,7 +37,7 @@ ENUM_DECLARE(claim_loss);
  * them again. Bit i of a mask stands for address or prefix i of struct policy_vport. */
 #define VPORT_CONFLICT_FIELDS(F)                                                      \
 	F(claim_loss, loss, OPERATOR, "its worst loss")                               \
-	F(string, vport, OPERATOR, "the conflicting vport")                           \
+	F(string, vport, OPERATOR, "the conflicting vport or machine")                \
 	F(optional_string, host, OPERATOR, "the host of that vport; null: this host") \
 	F(ip_address, address, OPERATOR, "the address that both have")                \
 	F(boolean, learned_stale, OPERATOR, "nobody confirms its learned addresses")  \
@@ -60,7 +62,8 @@ struct candidate {
 
 	/* its VM is quarantined for using another running VM's address */
 	bool blocked;
-	uint32_t lost_prefixes;	     /* bit i: prefix i does not count for this vport */
+	const char *poses_as;	/* or for using the MAC or an address of the machine of this name */
+	uint32_t lost_prefixes; /* bit i: prefix i does not count for this vport */
 	uint32_t disputed_addresses; /* bit i: address i is lost, and no other vport has won it */
 	/* The most serious conflict that it has lost. `address` is not set for LOSS_NAME. */
 	enum claim_loss loss;
@@ -87,8 +90,8 @@ void candidate_check_grant(struct candidate *candidate, const struct policy *pol
  * `ambiguous`. That array needs one element for each address claim of a vport with several address
  * spaces, and one for every two other address claims. A remote vport whose name is not unique is
  * renamed to an alias. Returns the number of claims that collide, or -ENOMEM. */
-int claims_resolve(struct candidate *candidates, size_t nr, struct space_address *ambiguous,
-		   size_t *nr_ambiguous);
+int claims_resolve(const struct policy *policy, struct candidate *candidates, size_t nr,
+		   struct space_address *ambiguous, size_t *nr_ambiguous);
 
 /* Lets a machine outside lose its addresses within a prefix that counts for `owner`. */
 void candidate_yield_prefix(struct candidate *machine, const struct candidate *owner,

@@ -220,6 +220,31 @@ struct policy_vport *effective_vports_list(const struct effective_vports *instal
 	return vports;
 }
 
+bool vport_holds(const struct policy_vport *vport, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < vport->nr_addresses; i++)
+		if (vport_keeps(vport, i) &&
+		    memcmp(&vport->addresses[i], address, sizeof(*address)) == 0)
+			return true;
+	for (size_t i = 0; i < vport->nr_prefixes; i++)
+		if (prefix_has(&vport->prefixes[i].address, vport->prefixes[i].bits, address))
+			return true;
+	return false;
+}
+
+const struct policy_vport *effective_vports_ambiguous(const struct effective_vports *installed,
+						      uint64_t space,
+						      const struct dfw_addr *address)
+{
+	struct claim_search search = {.key = claim_of_prefix(space, address, DFW_ADDR_BITS)};
+	const struct effective_vport *effective;
+
+	while ((effective = claim_index_next(&installed->index, &search)))
+		if (effective->vport.ambiguous && vport_holds(&effective->vport, address))
+			return &effective->vport;
+	return NULL;
+}
+
 void effective_vports_free(struct effective_vports *installed)
 {
 	const struct claim_key *key;

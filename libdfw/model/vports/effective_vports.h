@@ -29,6 +29,13 @@ void effective_vports_free(struct effective_vports *installed);
 /* Returns a malloc'd list of all installed->nr vports, which points into them. NULL: no memory. */
 struct policy_vport *effective_vports_list(const struct effective_vports *installed);
 
+/* Whether the address is one that the vport has not lost, or lies in one of its prefixes. */
+bool vport_holds(const struct policy_vport *vport, const struct dfw_addr *address);
+/* Returns the vport or placeholder that makes an address ambiguous, or NULL if it is not. */
+const struct policy_vport *effective_vports_ambiguous(const struct effective_vports *installed,
+						      uint64_t space,
+						      const struct dfw_addr *address);
+
 /* The vports of a cluster, as they are after a change. */
 struct vport_change {
 	const struct policy *policy;

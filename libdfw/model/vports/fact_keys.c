@@ -113,10 +113,24 @@ static int compare_places(const void *left, const void *right)
 	return COMPARE(strtoul(a->value, NULL, 10), strtoul(b->value, NULL, 10));
 }
 
+static struct string_list read_macs(struct arena *arena, const struct facts *facts)
+{
+	struct string_map places = facts_below(arena, facts, FACT_MAC);
+	struct string_list macs = {};
+	uint8_t mac[6];
+
+	list_sort(&places, compare_places);
+	list_for_each (place, &places)
+		if (macs.nr < MACHINE_MACS_MAX && mac_parse(place->key, mac) == 0 && !(mac[0] & 1))
+			*list_push(arena, &macs) = place->key;
+	return macs;
+}
+
 struct machine *machine_of_facts(struct arena *arena, const struct facts *facts)
 {
 	const char *name = facts_value(facts, FACT_MACHINE);
 	const char *network = facts_value(facts, FACT_NETWORK);
+	const char *wave = facts_value(facts, FACT_WAVE);
 	struct string_map places, tags;
 	struct machine *machine;
 
@@ -135,6 +149,9 @@ struct machine *machine_of_facts(struct arena *arena, const struct facts *facts)
 		    addr_parse(place->key, &address) == 0 && addr_is_unicast(&address))
 			*list_push(arena, &machine->ips) = place->key;
 	}
+	machine->macs = read_macs(arena, facts);
+	if (wave && vm_name_valid(wave) && machine->macs.nr)
+		machine->wave = wave;
 	tags = facts_below(arena, facts, FACT_VM SETTING_TAG);
 	list_for_each (tag, &tags)
 		if (machine->tags.nr < SPEC_TAGS && !begins_with(tag->key, OWN_PREFIX) &&
@@ -143,23 +160,33 @@ struct machine *machine_of_facts(struct arena *arena, const struct facts *facts)
 	return machine;
 }
 
+/* An item keeps its place if it can, so that a change of another does not rewrite it. */
+static void add_ordered(struct arena *arena, struct string_map *values, const char *prefix,
+			const struct string_list *items, const struct facts *facts)
+{
+	unsigned long place = 0;
+
+	list_for_each (item, items) {
+		const char *key = arena_printf(arena, "%s%s", prefix, *item);
+
+		place = MAX(place + 1, strtoul(string_or(facts_value(facts, key), "0"), NULL, 10));
+		*list_push(arena, values) =
+			(struct string_entry){key, arena_printf(arena, "%lu", place)};
+	}
+}
+
 struct string_map machine_as_facts(struct arena *arena, const struct machine *machine,
 				   const struct facts *facts)
 {
 	struct string_map values = {};
-	unsigned long place = 0;
 
 	*list_push(arena, &values) = (struct string_entry){FACT_MACHINE, machine->name};
 	if (machine->network)
 		*list_push(arena, &values) = (struct string_entry){FACT_NETWORK, machine->network};
-	/* An address keeps its place if it can, so that a change of another does not rewrite it. */
-	list_for_each (ip, &machine->ips) {
-		const char *key = arena_printf(arena, FACT_ADDRESS "%s", *ip);
-
-		place = MAX(place + 1, strtoul(string_or(facts_value(facts, key), "0"), NULL, 10));
-		*list_push(arena, &values) =
-			(struct string_entry){key, arena_printf(arena, "%lu", place)};
-	}
+	if (machine->wave)
+		*list_push(arena, &values) = (struct string_entry){FACT_WAVE, machine->wave};
+	add_ordered(arena, &values, FACT_ADDRESS, &machine->ips, facts);
+	add_ordered(arena, &values, FACT_MAC, &machine->macs, facts);
 	list_for_each (tag, &machine->tags)
 		*list_push(arena, &values) = (struct string_entry){
 			arena_printf(arena, FACT_VM SETTING_TAG "%s", tag->key), tag->value};

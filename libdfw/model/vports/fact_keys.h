@@ -21,6 +21,8 @@
 #define FACT_MACHINE	  "machine"	 /* the name of a machine outside */
 #define FACT_ADDRESS	  "ip/"		 /* + its address; the value orders them */
 #define FACT_NETWORK	  "network"	 /* its network */
+#define FACT_MAC	  "mac/"	 /* + its MAC; the value orders them */
+#define FACT_WAVE	  "wave"	 /* the wave in which it moves in */
 
 /* Returns the id for a new record. Hosts that cannot reach each other make the same one for the
  * same binding. `attempt` counts the ids that are in use already. */

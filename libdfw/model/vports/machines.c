@@ -15,11 +15,13 @@ RECORD_DEFINE(machine_change, MACHINE_CHANGE_FIELDS);
 
 /* ---- One machine ----------------------------------------------------------------------------- */
 
-static int check_machine_addresses(const struct string_list *ips)
+/* The address of a stopped VM is often unknown, while its MAC still identifies it. */
+static int check_machine_addresses(const struct machine *machine)
 {
+	const struct string_list *ips = &machine->ips;
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 
-	if (!ips->nr || ips->nr > DFW_VPORT_ADDRESSES)
+	if ((!ips->nr && !machine->macs.nr) || ips->nr > DFW_VPORT_ADDRESSES)
 		return fail_invalid("it needs 1 to %d IP addresses", DFW_VPORT_ADDRESSES);
 	for (size_t i = 0; i < ips->nr; i++) {
 		if (addr_parse(ips->items[i], &addresses[i]) < 0 || !addr_is_unicast(&addresses[i]))
@@ -27,6 +29,27 @@ static int check_machine_addresses(const struct string_list *ips)
 					    ips->items[i]);
 		if (addr_listed(addresses, i, &addresses[i]))
 			return fail_invalid("address %s is given twice", ips->items[i]);
+	}
+	return 0;
+}
+
+static int check_machine_macs(const struct machine *machine)
+{
+	_cleanup_dict_ struct string_set seen = {};
+	uint8_t mac[6];
+
+	if (machine->wave && !vm_name_valid(machine->wave))
+		return fail_invalid("\"%.80s\" is not the name of a wave", machine->wave);
+	if (machine->wave && !machine->macs.nr)
+		return fail_invalid("a wave needs its MAC: import RVTools' vNetwork or NSX's "
+				    "interfaces, or give --mac to `dfwctl machine set`");
+	if (machine->macs.nr > MACHINE_MACS_MAX)
+		return fail_invalid("it has at most %d MACs", MACHINE_MACS_MAX);
+	list_for_each (text, &machine->macs) {
+		if (mac_parse(*text, mac) < 0 || mac[0] & 1)
+			return fail_invalid("\"%.64s\" is not a unicast MAC", *text);
+		if (!string_set_add(&seen, *text))
+			return fail_invalid("MAC %s is given twice", *text);
 	}
 	return 0;
 }
@@ -76,7 +99,9 @@ int machine_check(const struct machine *machine)
 
 	if (!vm_name_valid(machine->name))
 		return fail_invalid("machine \"%.80s\": " VM_NAME_RULE, machine->name);
-	r = check_machine_addresses(&machine->ips);
+	r = check_machine_addresses(machine);
+	if (r == 0)
+		r = check_machine_macs(machine);
 	if (r == 0)
 		r = check_machine_network(machine->network);
 	if (r == 0)
@@ -102,6 +127,25 @@ const char *machine_spell_address(struct arena *arena, const char *text)
 	if (addr_parse(text, &address) < 0)
 		return text;
 	return addr_format(&address, arena_alloc(arena, ADDR_TEXT_LEN));
+}
+
+const char *machine_spell_mac(struct arena *arena, const char *text)
+{
+	uint8_t mac[6];
+
+	if (mac_parse(text, mac) < 0)
+		return text;
+	return mac_format(mac, arena_alloc(arena, MAC_TEXT_LEN));
+}
+
+struct string_list spec_mac_texts(struct arena *arena, const struct vport_spec *spec)
+{
+	struct string_list texts = {};
+
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		*list_push(arena, &texts) =
+			mac_format(spec->macs[i].bytes, arena_alloc(arena, MAC_TEXT_LEN));
+	return texts;
 }
 
 void machine_uuid(const char *name, uint8_t uuid[16])
@@ -200,7 +244,7 @@ struct policy_vport machine_vport_copy(struct arena *arena, const struct policy_
 /* ---- The set --------------------------------------------------------------------------------- */
 
 /* Returns the machine in one malloc'd block. */
-static struct remote_vport *new_member(const struct machine *machine)
+struct remote_vport *machine_as_remote(const struct machine *machine)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct policy_vport vport = machine_as_vport(&arena, machine);
@@ -211,6 +255,7 @@ static struct remote_vport *new_member(const struct machine *machine)
 	new->host = "";
 	new->share = "";
 	new->liveness = LIVENESS_DEVICE;
+	new->has_known_macs = machine->macs.nr > 0;
 	new->vport = copy_vport((char *)(new->keys + nr_keys), &vport);
 	machine_uuid(machine->name, new->uuid);
 	claims_of_vport(&new->vport, new->uuid, new, new->keys);
@@ -276,7 +321,7 @@ struct machine_set *machine_set_after(const struct machine_set *base,
 		if (!change->after)
 			continue;
 		*list_push(NULL, &set->added) = set->vports.items[set->vports.nr++] =
-			new_member(change->after);
+			machine_as_remote(change->after);
 		index_member(set, set->added.items[set->added.nr - 1]);
 	}
 	share_members(set, done, base->vports.nr);

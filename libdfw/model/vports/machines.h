@@ -13,13 +13,16 @@
 #include "libdfw/model/vports/remote_list.h"
 
 #define MACHINES_MAX	  50000
+#define MACHINE_MACS_MAX  32
 #define MACHINE_MAX_BYTES 2048 /* as JSON */
 
-#define MACHINE_FIELDS(F)                                                                   \
-	F(string, name, VIEWER, "its name", .required = true)                               \
-	F(string_list, ips, VIEWER, "its IP addresses", .required = true)                   \
-	F(optional_string, network, VIEWER, "its network, if it is not in the default one", \
-	  .omit_empty = true)                                                               \
+#define MACHINE_FIELDS(F)                                                                     \
+	F(string, name, VIEWER, "its name", .required = true)                                 \
+	F(string_list, ips, VIEWER, "its IP addresses", .required = true)                     \
+	F(optional_string, network, VIEWER, "its network, if it is not in the default one",   \
+	  .omit_empty = true)                                                                 \
+	F(string_list, macs, VIEWER, "the MACs of its NICs", .omit_empty = true)              \
+	F(optional_string, wave, VIEWER, "the wave in which it moves in", .omit_empty = true) \
 	F(string_map, tags, VIEWER, "its tags", .omit_empty = true)
 RECORD_DECLARE(machine, MACHINE_FIELDS);
 
@@ -35,10 +38,16 @@ int machine_check(const struct machine *machine);
 const char *machine_plain_name(const char *name);
 /* Returns an address in its canonical spelling. Any other text is left for machine_check(). */
 const char *machine_spell_address(struct arena *arena, const char *text);
+/* Likewise for a MAC. */
+const char *machine_spell_mac(struct arena *arena, const char *text);
+/* Returns a vport's MACs in that spelling. */
+struct string_list spec_mac_texts(struct arena *arena, const struct vport_spec *spec);
 /* Derives the uuid under which the machine's conflicts are stored. */
 void machine_uuid(const char *name, uint8_t uuid[16]);
 /* Returns a valid machine as the compiler sees it. It points into the record and the arena. */
 struct policy_vport machine_as_vport(struct arena *arena, const struct machine *machine);
+/* Likewise with its claims, in one allocation that the caller frees. */
+struct remote_vport *machine_as_remote(const struct machine *machine);
 
 /* Returns a copy of such a vport, in the arena. */
 struct policy_vport machine_vport_copy(struct arena *arena, const struct policy_vport *vport);

@@ -12,6 +12,7 @@
 #include "common/base/utf8.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/model/vports/settings.h"
+#include "policy/machine_tags.h"
 
 #define LEARNED_BYTES 18
 #define LEARNED_KEPT  4 /* learned addresses for which an entry must have space */
@@ -147,8 +148,10 @@ static struct bytes sorted_json(struct arena *arena, const char *start, const js
 static struct bytes dictionary_of_record(struct arena *arena, const json_t *tags)
 {
 	_cleanup_json_ json_t *vport = must_have(json_pack("{s:O?}", "tags", tags));
-	const struct string_map settings = settings_read(arena, vport);
+	struct string_map settings = settings_read(arena, vport);
 
+	/* The dictionary is a part of the wire format, and this is no setting in release 0.8. */
+	settings_put(arena, &settings, SETTING_TAG MACHINE_TAG, NULL);
 	return sorted_json(arena, RECORD_WORDS,
 			   arena_take_json(arena, record_encode(string_map, &settings)));
 }

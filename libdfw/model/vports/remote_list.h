@@ -58,6 +58,7 @@ struct remote_vport {
 	bool plain;	    /* its host lacks the operator role */
 	bool monitoring;    /* it drops nothing, whatever the cause */
 	bool has_grant;
+	bool has_known_macs; /* it is a machine outside, whose record lists its MACs */
 
 	/* Of two VMs with one address, the one that ran first keeps it (A7 in
 	 * docs/dev/sync-design.md). */

@@ -4,6 +4,7 @@
 #include "common/base/word_list.h"
 #include "libdfw/model/vports/vport.h"
 #include "policy/followed.h"
+#include "policy/machine_tags.h"
 
 #define KEY_OF_ROW(F, shape, kind, member, ...) " " #member
 #define KEYS_OF_VM				VM_SETTINGS(KEY_OF_ROW, )
@@ -31,7 +32,7 @@ static bool is_list_field(const struct vport_field *field)
 
 static bool is_tag_of_dfw(const char *key)
 {
-	return begins_with(key, "dfw-") && !streq(key, SIBLINGS_TAG);
+	return begins_with(key, "dfw-") && !streq(key, SIBLINGS_TAG) && !streq(key, MACHINE_TAG);
 }
 
 const char *setting_tag_key(const char *key)

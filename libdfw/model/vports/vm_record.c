@@ -8,10 +8,12 @@
 #include "libdfw/model/vports/vm.h"
 #include "libdfw/model/vports/vm_record.h"
 #include "policy/followed.h"
+#include "policy/machine_tags.h"
 
 #define NEVER_PLATFORMS "mode share learning"
 #define ADDRESS_LISTS	"macs ips shared_ips"
 
+RECORD_DEFINE(vm_origin, VM_ORIGIN_FIELDS);
 RECORD_DEFINE(vm_record, VM_RECORD_FIELDS);
 
 static bool is_default_profile(const char *key, const char *value)
@@ -50,6 +52,24 @@ const char *vm_record_get(const struct vm_record *record, const char *key)
 	return string_or(string_map_get(&record->nic, key), string_map_get(&record->vm, key));
 }
 
+/* Another host may have sent the origin, which must give nothing but tags. */
+static const char *origins_value(const struct vm_record *record, const char *key)
+{
+	if (!record->origin || !setting_tag_key(key) || !setting_is_vms(key))
+		return NULL;
+	return string_map_get(&record->origin->settings, key);
+}
+
+const char *vm_record_beneath(const struct vm_record *record, const char *key)
+{
+	return string_or(origins_value(record, key), string_map_get(&record->platform, key));
+}
+
+static const char *value_above_platform(const struct vm_record *record, const char *key)
+{
+	return string_or(vm_record_get(record, key), origins_value(record, key));
+}
+
 /* A VM that is told to learn goes without the addresses that its platform gives. */
 static bool hides_addresses(const struct vm_record *record, const char *key)
 {
@@ -58,7 +78,7 @@ static bool hides_addresses(const struct vm_record *record, const char *key)
 
 static bool hides_platforms(const struct vm_record *record, const char *key)
 {
-	return vm_record_get(record, key) || hides_addresses(record, key);
+	return value_above_platform(record, key) || hides_addresses(record, key);
 }
 
 /* Returns the value to which the NIC's own layer applies. */
@@ -67,7 +87,7 @@ static const char *inherited_value(const struct vm_record *record, const char *k
 {
 	if (is_followed && hides_addresses(record, key))
 		return NULL;
-	return string_or(string_map_get(&record->vm, key), string_map_get(&record->platform, key));
+	return string_or(string_map_get(&record->vm, key), vm_record_beneath(record, key));
 }
 
 static const char *value_in_force(struct arena *arena, const struct vm_record *record,
@@ -87,6 +107,11 @@ struct string_map vm_record_in_force(struct arena *arena, const struct vm_record
 	const struct string_map *layers[] = {&record->platform, &record->vm, &record->nic};
 	struct string_map settings = {};
 
+	for (size_t i = 0; record->origin && i < record->origin->settings.nr; i++) {
+		const char *key = record->origin->settings.items[i].key;
+
+		settings_put(arena, &settings, key, origins_value(record, key));
+	}
 	for (size_t i = 0; i < ARRAY_SIZE(layers); i++)
 		list_for_each (setting, layers[i])
 			settings_put(arena, &settings, setting->key,
@@ -126,7 +151,7 @@ static void explain_settings(struct arena *arena, struct vm_record *record,
 			const char *key = setting->key, *value = string_map_get(actual, key);
 
 			if (!is_operators_alone(key, is_followed) ||
-			    same_setting(arena, key, vm_record_get(record, key), value))
+			    same_setting(arena, key, value_above_platform(record, key), value))
 				continue;
 			settings_put(arena, &record->vm, key, NULL);
 			settings_put(arena, &record->nic, key, value);
@@ -317,7 +342,7 @@ static void add_change(struct arena *arena, struct string_map *changes, const ch
 static bool repeats_platforms(const struct vm_record *record, const struct string_entry *setting)
 {
 	return setting_tag_key(setting->key) && !vm_record_get(record, setting->key) &&
-	       streq(string_map_get(&record->platform, setting->key), setting->value);
+	       streq(vm_record_beneath(record, setting->key), setting->value);
 }
 
 struct string_map vm_record_changes(struct arena *arena, const struct vm_record *record,
@@ -370,6 +395,11 @@ int vm_record_check_removals(const struct vm_record *record, const struct vport_
 			return fail_invalid("the tag %.80s belongs to VM %s, and holds for all its "
 					    "NICs: remove it there, or give the NIC another value",
 					    key, vm);
+		if (!string_map_get(&record->vm, setting) && origins_value(record, setting))
+			return fail_invalid(
+				"the tag %.80s of VM %s comes from machine %s: remove it "
+				"by `dfwctl machine set`, or give it another value",
+				key, vm, record->origin->machine);
 		if (!string_map_get(&record->vm, setting) && !record->converted &&
 		    string_map_get(&record->platform, setting))
 			return fail_invalid(
@@ -549,8 +579,18 @@ static int read_rest_of_request(const struct vport_spec *spec, const json_t *req
 	return 0;
 }
 
-int vm_record_derive(const struct vm_record *record, const json_t *request, enum derivation how,
-		     struct vport_spec *spec)
+static void write_unannounced(const struct vm_origin *origin, json_t *vport)
+{
+	json_t *tags = json_object_get(vport, "tags");
+
+	if (origin && origin->unannounced)
+		json_object_set_new(tags, UNANNOUNCED_TAG, json_string(origin->machine));
+	else
+		json_object_del(tags, UNANNOUNCED_TAG);
+}
+
+static int derive_from_layers(const struct vm_record *record, const json_t *request,
+			      enum derivation how, struct vport_spec *spec)
 {
 	static const char *const withheld[] = {"macs", "ips", "shared_ips", "profile"};
 	_cleanup_arena_ struct arena arena = {};
@@ -567,10 +607,49 @@ int vm_record_derive(const struct vm_record *record, const json_t *request, enum
 		settings_put(&arena, &settings, withheld[i],
 			     string_map_get(&record->platform, withheld[i]));
 	settings_write(&settings, json);
+	write_unannounced(record->origin, json);
 	r = spec_read(spec, json);
 	if (r < 0)
 		return r;
 	json_decref(spec->record);
 	spec->record = carried_form(&arena, record, is_followed);
 	return 0;
+}
+
+struct vm_origin *vm_origin_of(struct arena *arena, const struct vport_spec *spec)
+{
+	const json_t *json = json_object_get(spec->record, "origin");
+	struct vm_origin *origin = NULL;
+
+	if (!json || record_decode(optional_vm_origin, json, arena, &origin) < 0)
+		return NULL;
+	return origin;
+}
+
+int vm_record_derive(const struct vm_record *record, const json_t *request, enum derivation how,
+		     struct vport_spec *spec)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_record whole = *record;
+
+	whole.origin = vm_origin_of(&arena, spec);
+	return derive_from_layers(&whole, request, how, spec);
+}
+
+enum derivation vm_record_derivation(const struct vport_spec *spec)
+{
+	return streq(spec_quarantine_tag(spec), FOLLOW_FAULT) ? DERIVE_CLOSED : DERIVE_ALL;
+}
+
+int vm_record_put_origin(struct vport_spec *spec, struct vm_origin *origin)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_origin *present = vm_origin_of(&arena, spec);
+	struct vm_record record;
+
+	if (record_equal(optional_vm_origin, &present, &origin))
+		return 0;
+	record = vm_record_of(&arena, spec);
+	record.origin = origin;
+	return derive_from_layers(&record, NULL, vm_record_derivation(spec), spec);
 }

@@ -13,13 +13,25 @@
  *	vm        what an operator has set for the whole VM: the rows of VM_SETTINGS.
  *	nic       what an operator has set for this NIC alone.
  *
- * The last two are kept in the inventory (facts.h). A vport carries the layers from which it was
- * derived, so that any host can derive it anew. In that form, `platform` has only the values that
- * are overridden; the vport's own fields have the others. vm_record_of() gives the complete form.
+ * While a VM moves in, the tags of the machine outside that it is, its `origin`, lie between the
+ * first two. Only vm_record_put_origin() changes that.
+ *
+ * The operator's layers are kept in the inventory (facts.h). A vport carries the layers from which
+ * it was derived, so that any host can derive it anew. In that form, `platform` has only the values
+ * that are overridden; its own fields have the others. vm_record_of() gives the complete form.
  */
 
 #include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vport.h"
+
+#define VM_ORIGIN_FIELDS(F)                                                                    \
+	F(string, machine, VIEWER, "name of the machine outside")                              \
+	F(i64, clock, VIEWER, "grows with each change of the machine")                         \
+	F(boolean, unannounced, VIEWER, "true: the VM only has its MAC, and is in quarantine", \
+	  .omit_empty = true)                                                                  \
+	F(string_list, ips, VIEWER, "its addresses, which the VM may use", .omit_empty = true) \
+	F(string_map, settings, VIEWER, "its tags", .omit_empty = true)
+RECORD_DECLARE(vm_origin, VM_ORIGIN_FIELDS);
 
 #define VM_RECORD_FIELDS(F)                                                                       \
 	F(u32, version, TENANT, "grows with each change by an operator; 0: there was none",       \
@@ -32,6 +44,8 @@
 	F(string_map, nic, VIEWER, "what an operator has set for this NIC", .omit_empty = true)   \
 	F(string_map, platform, VIEWER, "the platform's values that these override",              \
 	  .omit_empty = true)                                                                     \
+	F(optional_vm_origin, origin, VIEWER,                                                     \
+	  "the machine outside that the VM is, while it moves in", .omit_empty = true)            \
 	F(boolean, converted, VIEWER, "a follower has taken the vport over, but not written yet", \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_record, VM_RECORD_FIELDS);
@@ -54,6 +68,8 @@ void spec_take_record(struct vport_spec *spec, const struct vport_spec *other);
 bool vm_record_is_used(const struct vm_record *record);
 /* Returns the operator's value of a setting, or NULL. */
 const char *vm_record_get(const struct vm_record *record, const char *key);
+/* Returns the value that a setting has unless the operator gives it one, or NULL. */
+const char *vm_record_beneath(const struct vm_record *record, const char *key);
 /* Returns the settings that are in force. */
 struct string_map vm_record_in_force(struct arena *arena, const struct vm_record *record,
 				     bool is_followed);
@@ -127,5 +143,11 @@ enum derivation {
  * Returns as spec_read(). */
 int vm_record_derive(const struct vm_record *record, const json_t *request, enum derivation how,
 		     struct vport_spec *spec);
+/* Returns how a vport is derived that no follower's request describes. */
+enum derivation vm_record_derivation(const struct vport_spec *spec);
+/* Returns the origin that the spec carries, or NULL. */
+struct vm_origin *vm_origin_of(struct arena *arena, const struct vport_spec *spec);
+/* Derives the vport anew with this origin, which may be NULL. Returns as spec_read(). */
+int vm_record_put_origin(struct vport_spec *spec, struct vm_origin *origin);
 
 #endif

@@ -513,14 +513,28 @@ bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr)
 	return addr_listed(spec->addresses, spec->nr_addresses, addr);
 }
 
+/* See struct vm_origin. spec_offers() lists these first. */
+static size_t read_origins_addresses(const struct vport_spec *spec,
+				     struct dfw_addr addresses[DFW_VPORT_ADDRESSES])
+{
+	const json_t *ips = json_object_get(json_object_get(spec->record, "origin"), "ips");
+	size_t nr = 0;
+
+	for (size_t i = 0; i < json_array_size(ips) && nr < DFW_VPORT_ADDRESSES; i++)
+		if (addr_parse(string_or(json_string_value(json_array_get(ips, i)), ""),
+			       &addresses[nr]) == 0)
+			nr++;
+	return nr;
+}
+
 size_t spec_offers(const struct vport_spec *spec, struct dfw_addr offers[DFW_VPORT_ADDRESSES])
 {
 	const char *tag = tags_get(spec->tags, spec->nr_tags, FOLLOW_OFFER_TAG);
 	char text[SPEC_TAG_BYTES], *rest = text;
-	size_t nr = 0;
+	size_t nr = read_origins_addresses(spec, offers);
 
 	if (!tag || !spec_follower(spec))
-		return 0;
+		return nr;
 	snprintf(text, sizeof(text), "%s", tag);
 	while (rest && nr < DFW_VPORT_ADDRESSES)
 		if (addr_parse(strsep(&rest, "+"), &offers[nr]) == 0 &&

@@ -20,6 +20,18 @@ static bool are_valid(const struct machine_change_list *changes)
 	return true;
 }
 
+/* Release 0.8 knows neither MACs nor waves, so its change of a machine leaves them. */
+static void clear_old_fields(struct arena *arena, struct facts *facts, struct fact clearing)
+{
+	static const char *const keys[] = {FACT_CLEARS FACT_ADDRESS, FACT_CLEARS FACT_NETWORK,
+					   FACT_CLEARS FACT_VM};
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++) {
+		clearing.key = keys[i];
+		*list_push(arena, facts) = clearing;
+	}
+}
+
 void old_machines_read(struct arena *arena, const struct log_entry *entry, struct facts *facts)
 {
 	const json_t *json = json_object_get(entry->content, "changes");
@@ -34,7 +46,10 @@ void old_machines_read(struct arena *arena, const struct log_entry *entry, struc
 				    .clock = entry->clock};
 		struct string_map values = {};
 
-		*list_push(arena, facts) = fact;
+		if (change->before && change->after)
+			clear_old_fields(arena, facts, fact);
+		else
+			*list_push(arena, facts) = fact;
 		if (change->after)
 			values = machine_as_facts(arena, change->after, &(struct facts){});
 		list_for_each (value, &values) {
@@ -56,12 +71,24 @@ static const char *old_name_of(struct arena *arena, const char *name)
 			    hash_bytes(0, name, strlen(name)));
 }
 
+/* Returns what release 0.8 has of a machine. It has none without an address. */
+static struct machine *old_machine_of(struct arena *arena, const struct facts *facts)
+{
+	struct machine *machine = machine_of_facts(arena, facts);
+
+	if (!machine || (machine->macs.nr && !machine->ips.nr))
+		return NULL;
+	machine->macs = (struct string_list){};
+	machine->wave = NULL;
+	return machine;
+}
+
 /* A host of release 0.8 would ignore the whole entry for one machine that it finds invalid. */
 void old_machines_compare(const struct facts *before, const struct facts *after, json_t *changes)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct machine *old = machine_of_facts(&arena, before);
-	struct machine *new = machine_of_facts(&arena, after);
+	struct machine *old = old_machine_of(&arena, before);
+	struct machine *new = old_machine_of(&arena, after);
 	struct machine_change change = {.after = new};
 
 	if (record_equal(optional_machine, &old, &new) || (new && machine_check(new) < 0))

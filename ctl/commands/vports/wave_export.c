@@ -1,0 +1,144 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The command `wave export`, which keeps the VMs that have moved in their groups of NSX. */
+#include "common/base/addr.h"
+#include "ctl/cli/client.h"
+#include "ctl/cli/error_output.h"
+#include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
+#include "ctl/commands/import.h"
+#include "import/nsx/moved.h"
+#include "ops/vports/machines.h"
+#include "policy/machine_tags.h"
+
+#define NSX_PATCH_FIELDS(F)                                    \
+	F(json, body, OPERATOR, "what the file has")           \
+	F(u32, groups, OPERATOR, "the number of groups in it") \
+	F(string_list, other_roots, OPERATOR, "these paths have further groups to write")
+COMMAND_RESULT_DECLARE(nsx_patch, NSX_PATCH_FIELDS);
+RECORD_DEFINE(nsx_patch, NSX_PATCH_FIELDS);
+
+struct moved_vms {
+	LIST_OF(struct policy_vport);
+};
+
+static void add_addresses(struct arena *arena, struct string_list *all,
+			  const struct string_list *texts)
+{
+	struct dfw_addr address;
+
+	list_for_each (text, texts)
+		if (addr_parse(*text, &address) == 0 && !addr_is_link_local6(&address))
+			string_list_add(arena, all, *text);
+}
+
+/* Adds a vport whose VM has moved in. While that may still fall back, it counts only if it runs. */
+static void add_vport(struct arena *arena, struct moved_vms *moved, const struct vport_info *vport)
+{
+	const struct vport_status *status = &vport->status;
+	const struct vm_origin *origin = status->record ? status->record->origin : NULL;
+	struct machine vm = {.name = vport->name, .tags = status->settings.tags};
+	struct policy_vport *added;
+
+	if (!string_map_get(&vm.tags, MACHINE_TAG) || status->cluster.ended ||
+	    (origin && (status->vm_stopped || status->no_carrier)))
+		return;
+	add_addresses(arena, &vm.ips, &status->settings.ips);
+	add_addresses(arena, &vm.ips, &status->settings.shared_ips);
+	add_addresses(arena, &vm.ips, &status->learned_ips);
+	if (origin)
+		add_addresses(arena, &vm.ips, &origin->ips);
+	added = list_push(arena, moved);
+	*added = machine_as_vport(arena, &vm);
+	added->name = vport->name;
+	added->vm = string_map_get(&vm.tags, MACHINE_TAG);
+}
+
+/* A machine counts from its announcement on, so that NSX can be ready before it moves. */
+static enum exit_status list_moved(const struct invocation *call, struct arena *arena,
+				   struct moved_vms *moved)
+{
+	struct machine_info_list machines;
+	struct vport_info_list vports;
+	enum exit_status status = command_invoke(machine_list, call, arena, NULL, &machines);
+
+	if (status == EXIT_DONE)
+		status = command_invoke(vport_list, call, arena, &(struct vport_list_arguments){},
+					&vports);
+	if (status != EXIT_DONE)
+		return status;
+	if (answer_was_incomplete())
+		return command_error("the list of VMs is incomplete; nothing was written");
+	list_for_each (info, &machines)
+		if (info->machine.wave && !(info->guest && info->guest->runs))
+			*list_push(arena, moved) = machine_as_vport(arena, &info->machine);
+	list_for_each (vport, &vports)
+		add_vport(arena, moved, vport);
+	return EXIT_DONE;
+}
+
+static enum exit_status run_wave_export(const struct invocation *call)
+{
+	const char *root = string_or(given_value(call, "--root"), "/infra");
+	const char *file = given_value(call, "--output");
+	_cleanup_(firewall_free) struct firewall firewall = {};
+	struct arena *arena = &firewall.arena;
+	_cleanup_free_ char *text = NULL;
+	struct moved_vms moved = {};
+	struct nsx_moved result;
+	enum exit_status status;
+	int r;
+
+	if (given(call, "--local"))
+		return input_error("wave export: it always covers all hosts");
+	status = list_moved(call, arena, &moved);
+	if (status != EXIT_DONE)
+		return status;
+	log_set_level(LOG_CRIT); /* keep fail() from printing the error */
+	r = import_read_nsx(&firewall, call->arguments, call->nr_arguments);
+	if (r == 0)
+		r = nsx_write_moved(&firewall, root, moved.items, moved.nr, &result);
+	log_set_level(LOG_INFO);
+	if (r < 0)
+		return input_error("%s", failure_text(r));
+	text = must_have(json_dumps(result.body, JSON_INDENT(2)));
+	if (file && !import_written(file, arena_printf(arena, "%s\n", text)))
+		return EXIT_FAILED;
+	if (call->json)
+		return print_record(nsx_patch, result.body, (uint32_t)result.nr_groups,
+				    result.other_roots);
+	if (!file)
+		puts(text);
+	print_error("note: it changes %zu groups below %s; no real NSX has read such a file, so "
+		    "check it first",
+		    result.nr_groups, root);
+	list_for_each (other, &result.other_roots)
+		print_error("note: further groups need --root %s", *other);
+	return EXIT_DONE;
+}
+
+static const struct option_spec export_options[] = {
+	TEXT_OPTION("--root", "PATH", "write the groups below this path (\"/infra\")"),
+	{.name = "--output",
+	 .argument = "FILE",
+	 .letter = 'o',
+	 .help = "write to a file (default: standard output)",
+	 .check = check_file,
+	 .completion = COMPLETE_FILE},
+};
+
+const struct command wave_export_command = {
+	.name = "wave export",
+	.argument = {.name = "FILE",
+		     .help = "a fresh export of NSX, as for `dfwctl import nsx`",
+		     .check = check_file,
+		     .completion = COMPLETE_FILE,
+		     .repeats = true},
+	OPTIONS(export_options),
+	.help = "write the addresses of announced and moved VMs into their groups, as JSON for NSX",
+	.details = "The result is the body for PATCH /policy/api/v1/infra. It has each group as it "
+		   "is in the files, with one further criterion, which later exports replace and "
+		   "imports ignore. No real NSX has read it.",
+	.signature = signature_of_nsx_patch,
+	.anywhere = true,
+	.run = run_wave_export,
+};

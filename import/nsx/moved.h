@@ -1,0 +1,24 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef IMPORT_NSX_MOVED_H
+#define IMPORT_NSX_MOVED_H
+
+/* A VM that leaves vSphere leaves NSX's groups, so the VMs that remain would drop it. Its addresses
+ * therefore go into one further criterion of each group, which an import ignores. */
+
+#include "import/firewall.h"
+#include "policy/policy.h"
+
+struct nsx_moved {
+	json_t *body;			/* for a PATCH of the root; in the firewall's arena */
+	size_t nr_groups;		/* those that it writes */
+	struct string_list other_roots; /* they have groups to write, too */
+};
+
+/* Removes that criterion from the groups that read_nsx_json() has collected. */
+void nsx_forget_moved(struct firewall *firewall);
+/* Gives the groups below `root`, such as "/infra", the addresses of those VMs that they select.
+ * Returns 0 or fail(). */
+int nsx_write_moved(struct firewall *firewall, const char *root, const struct policy_vport *vms,
+		    size_t nr_vms, struct nsx_moved *result);
+
+#endif
