@@ -1,6 +1,6 @@
 # SPDX-License-Identifier: GPL-2.0
 """Rows of a host with 100 VMs in a cluster of 10,000, under the 33,000 rules of estate.py, beside
-OVN's central daemons and beside a tenth of the VMs.
+OVN's central daemons.
 
 The VMs of each application are scattered over the hosts. A second host has 1,000 VMs, and two more
 have the rest. The times are the processor time of dfwctl, and of the first host's daemons and
@@ -17,20 +17,11 @@ import place
 from classifier import bpftool
 from estate import PAUSE, ROLES, VMS, policy_text
 from fleet import Fleet, Member, until, work_ms
-from operations import Console
 from ovn import megabytes_of, ovn_costs
-from questions import GROWTH
 from report import given_up
 
 APPLICATIONS = 3333
 REFERENCES_MB = 8.3  # a tenth of what one reference for each class and rule set would take
-LEAST_MS = 20  # shorter times are mostly noise
-VIEWS: dict[str, tuple[str, dict[str, bool]]] = {
-    "the console's matrix": ("report", {"brief": True}),
-    "the console's problems": ("doctor", {"no_drift": True}),
-    "the console's map": ("policy-suggest", {"groups_only": True}),
-    "the console's hits": ("rules", {"only_hits": True}),
-}
 
 
 def generation_of(host: Member) -> int:
@@ -92,55 +83,6 @@ class ScatteredEstate(Fleet):
                          "--tag", f"app=a{4 + turn}", "--tag", "tier=db", "--force=lost-denial")
 
 
-def commands_of(estate: ScatteredEstate) -> dict[str, list[str]]:
-    """The commands of an operator's day. Those that change something come last."""
-    host = estate.host
-    own, far = host.vports[10].name, estate.hosts[1].vports[10].name
-    changed = estate.policy_file(3000)
-    owners = host.file("owners.csv", "name,owner\n" + "".join(
-        f"{vport.name},team{vport.number % 7}\n" for one in estate.hosts for vport in one.vports))
-    plain = ("status", "vport list", "vm list", "group list", "rules", "stats", "flow list",
-             "vport readiness", "policy suggest --missing")
-    return {name: name.split() for name in plain} | {
-        "vm show": ["vm", "show", far],
-        "rules VPORT": ["rules", own],
-        "the first trace": ["trace", "--from", own, "--to", far, "ssh"],
-        "another trace": ["trace", "--from", own, "--to", far, "https"],
-        "policy lint": ["policy", "lint", changed],
-        "a dry run": ["policy", "apply", "--dry-run", changed],
-        "report": ["report", "-o", host.work + "/report.html"],
-        "rule add": ["rule", "add", "--tier", "estate",
-                     "extra: allow from a1-web to a2-app service tcp 99"],
-        "policy rollback": ["policy", "rollback"],
-        "quarantine": ["quarantine", own],
-        "block": ["block", "198.51.100.1"],
-        "machine add": ["machine", "add", "array", "--ip", "10.201.0.1", "--tag", "app=a3"],
-        "vm import": ["vm", "import", owners],
-    }
-
-
-def day_costs(estate: ScatteredEstate) -> dict[str, float]:
-    """Returns the processor time of each request of the console, and of each command."""
-    console = Console(estate)
-    api = place.CHILDREN[-1].pid
-    costs = {}
-    for name, (operation, arguments) in VIEWS.items():
-        before = estate.work_ms() + work_ms(api)
-        console.call(operation, arguments)
-        time.sleep(PAUSE)
-        costs[name] = estate.work_ms() + work_ms(api) - before
-    return costs | {name: estate.cost(*words) for name, words in commands_of(estate).items()}
-
-
-def growth_rows(large: dict[str, float], small: dict[str, float]) -> list[dict[str, Any]]:
-    rows = []
-    for name, cost in large.items():
-        rows += [row(name, cost, "ms"),
-                 row(name + ", beside a tenth of the VMs", cost / max(small[name], LEAST_MS),
-                     "times", GROWTH)]
-    return rows
-
-
 def references_mb(host: Member) -> float:
     """The size of the host's references to rows, and of the partitions that they use."""
     maps = {one["id"]: one for one in bpftool("show")}
@@ -166,9 +108,6 @@ def beside_ovn_rows(options: argparse.Namespace) -> list[dict[str, Any]]:
     peak = sum(megabytes_of(daemon.pid, "VmHWM") for daemon in estate.host.daemons.values())
     rows = [row(f"references of {len(estate.hosts[1].vports):,} VMs",
                 references_mb(estate.hosts[1]), "MB", REFERENCES_MB)]
-    large = day_costs(estate)
-    place.clear_away()
-    rows += growth_rows(large, day_costs(ScatteredEstate(max(applications // 10, VMS))))
     place.clear_away()
     ovn = ovn_costs(applications)
     for name, own, other, unit, aim in (

@@ -37,8 +37,8 @@ it "the bench measures a change in Kubernetes" has_rows "kubernetes --shrink 100
     "Kubernetes, one of many policies"
 it "the bench measures a large policy" has_rows "estate --shrink 100" \
     "500 rules, "{"an apply of one rule",status,"memory of dfwd"}
-it "the bench measures an estate beside OVN" has_rows "beside-ovn questions --shrink 30" \
-    "beside OVN, a changed tag, dfw / OVN" "beside OVN, vm list, beside a tenth of the VMs" \
+it "the bench measures an estate beside OVN" has_rows "beside-ovn growth questions --shrink 30" \
+    "beside OVN, a changed tag, dfw / OVN" "large estate, vm list, beside a tenth of the VMs" \
     "estate, lint / OVN's first apply"
 it "the bench measures an import of NSX" has_rows "nsx-import --shrink 50" "import nsx"{,", memory"}
 it "the bench measures a long list" has_rows lists "list, memory of dfwd" "list, block --file / nft"
