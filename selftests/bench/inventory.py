@@ -128,7 +128,9 @@ def sizes(options: argparse.Namespace) -> dict[str, int]:
 
 
 def vm_rows(options: argparse.Namespace) -> list[Row]:
-    fleets = [LeanFleet(name, place.BUILD, HOSTS, size) for name, size in sizes(options).items()]
+    """Ten VMs of each host run. The others have vports, but are stopped."""
+    fleets = [LeanFleet(name, place.BUILD, HOSTS, size, stopped=size // HOSTS - LIVE)
+              for name, size in sizes(options).items()]
     for fleet in fleets:
         fleet.records = fleet.size
     return compared("vm", fleets, set_vm, import_vms, options.rounds)

@@ -60,7 +60,8 @@ swells() {
     for round in {0..13}; do
         noisy_rows "$round" >"$TMP/rows.csv" && imports || return 1
     done
-    runs a machine del m49999 && refuses 1 "its share" ctl_on b status &&
+    runs a machine del m49999 && not ctl_on b status >"$TMP/status" &&
+        saying grep "its share" "$TMP/status" &&
         refuses 2 "its share" ctl_on a machine add more --ip 172.30.0.1
 }
 it "an inventory that has used up its share of the log refuses a new record" swells
