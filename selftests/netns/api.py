@@ -131,7 +131,7 @@ default out allow
 
 
 def reset():
-    ctl("policy", "apply", "-", text=POLICY)
+    ctl("policy", "apply", "--force=lost-denial", "-", text=POLICY)
 
 
 # ---- Logins --------------------------------------------------------------------------------------
@@ -535,7 +535,7 @@ def racing():
 @test
 def editor():
     "an editor's objects are those of his tier"
-    ctl("policy", "apply", "-", text=POLICY)
+    reset()
     token = ctl("token", "add", "ed", "--role", "editor", "--tier", "rest").strip()
     same([rule["tier"] for rule in ask("GET", "rules", token=token).json["items"]], ["rest"])
     rule = {"name": "mine", "tier": "rest", "text": "allow in service https"}

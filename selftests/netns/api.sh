@@ -21,7 +21,9 @@ no_instance() {
     done
 }
 it "without an instance there is an error, and no empty list of tokens or changes" no_instance
-begin() { host_up && vm_up 1 && dfwd_start && vport_add 1 && listen "${VM[1]}" 80; }
+begin() {
+    host_up && vm_up 1 && dfwd_start && vport_add 1 && apply_open 81 && listen "${VM[1]}" 80
+}
 must "a host with a VM" begin
 # The programs find the console beside them.
 starts() {

@@ -91,7 +91,7 @@ watched() {
 }
 it "...and an event, and the metrics" watched
 changes() {
-    : >"$TMP/empty"
+    echo "[]" >"$TMP/empty"
     says "vport vm1 is open" ctl policy apply "$TMP/policy.dfw" &&
         says "vport vm1 is open" ctl block 192.0.2.0/24 &&
         refuses 1 "vport vm1 is open" ctl flow kill --vport vm1 &&

@@ -25,6 +25,8 @@ shows() {
         because "$(head "$TMP/diff")"
 }
 write() { printf '%s\n' "# $1" "tier t {" "  p: allow in service tcp $1 # why" "}" >"$TMP/$1"; }
+# resets FILE: applies it, and discards the edits
+resets() { says . policy apply --force=lost-denial "$TMP/$1"; }
 write 7000
 write 7001
 
@@ -34,7 +36,7 @@ first_rule() {
 }
 unchanged() {
     local now
-    holds .changed policy apply "$TMP/7000" && holds .changed policy apply "$TMP/7001" &&
+    resets 7000 && holds .changed policy apply "$TMP/7001" &&
         now=$(generation_of b) &&
         holds ".changed == false and .generation == $now" policy apply "$TMP/7001" &&
         says "^generation $now: unchanged$" policy apply --wait --confirm 1h "$TMP/7001" &&
@@ -75,7 +77,7 @@ together() {
     done
     for pid in "${pids[@]}"; do wait "$pid" || because "$(cat "$TMP/together")" || return 1; done
     until_true 30 holds ".tiers[0].rules | length == 1 + 4 * $#" policy show &&
-        says . policy apply "$TMP/7000"
+        resets 7000
 }
 edits() {
     printf '%s\n' '#!/bin/sh' "sed -i 's/tcp oops/tcp 7001/; s/tcp 7000/tcp oops/' \"\$1\"" \
@@ -91,13 +93,13 @@ overtaken() {
     printf '%s\n' "echo '# mine' >>\"\$1\"" \
         "$DFWCTL -i ${HOST_INSTANCE[b]} rule add theirs: drop out" >"$TMP/editor"
     EDITOR="sh $TMP/editor" refuses 1 "in the meantime" ctl_on b policy edit &&
-        says theirs policy show && says . policy apply "$TMP/7000"
+        says theirs policy show && resets 7000
 }
 includes() {
     printf '%s\n' '# main' 'include "7000"' >"$TMP/main"
     says . policy apply "$TMP/main" && EDITOR="sed -i s/7000/7001/" says . policy edit 7000 &&
         shows "$TMP/7001" --only-file 7000 && shows "$TMP/main" --only-file main &&
-        says . policy apply "$TMP/7000"
+        resets 7000
 }
 # in_status PATTERN COMMANDS...: `status` fails until all hosts have reported the last change.
 in_status() {

@@ -17,7 +17,7 @@ must "two vports and a policy" begin
 
 # A reboot leaves only the state directory. The kernel is empty, and the VMs have new devices.
 reboot() {
-    dfwd_end TERM && rm -rf "$PINS" "/run/dfw/$ID" || return 1
+    dfwd_end TERM && rm -rf "$PINS" "/run/dfw/$ID" && in_host nft flush ruleset || return 1
     for n in 1 2; do ip -n "$HOST" link del "tap$n" && vm_plug "$n" || return 1; done
     until_true 30 pings "$WIRE" "${VM_IP[1]}" || because "without dfwd nothing passes"
 }
