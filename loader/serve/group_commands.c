@@ -13,6 +13,7 @@
 #include "loader/denials/change_gate.h"
 #include "loader/serve/group_commands.h"
 #include "loader/serve/request.h"
+#include "policy/compile/group_effect.h"
 
 #define LONG_UPDATE	    2000 /* prefixes; a longer update is prepared in a helper thread */
 #define PACKED_PREFIX_BYTES 3	 /* about the size of a prefix in a packed list */
@@ -382,10 +383,10 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 	_cleanup_prefixes_ struct prefix_list list = {}, members = {};
 	enum members_action action = MEMBERS_ADD;
 	struct dfwd *d = request->d;
+	const struct group *group = policy_members_target(d->realised.policy, change->name, NULL);
 	int r;
 
-	if (!policy_members_target(d->realised.policy, change->name, NULL) &&
-	    !removes_kept_members(&d->realised, arguments))
+	if (!group && !removes_kept_members(&d->realised, arguments))
 		return fail_with(
 			CODED(NO_GROUP, .group = policy_members_single(arena, change->name)));
 	d->realised.trim = true;
@@ -400,6 +401,8 @@ static int compare_members(const struct dfwd_request *request, struct arena *are
 		return r;
 	members = packed_list_unpack(group_members_of(&d->realised.members, change->name));
 	members_compare(&members, &list, arena, result);
+	if (group && !policy_members_are_blocks(change->name))
+		result->only_allows = group_only_allows(d->realised.policy, group);
 	return 0;
 }
 DFWD_SERVES(members_compare, compare_members);

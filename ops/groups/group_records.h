@@ -146,12 +146,14 @@ OPERATION_DECLARE(members_del, host_members_arguments, members_result);
 	F(boolean, remove, OPERATOR, "likewise: it is to be removed; by default it is to be added")
 RECORD_DECLARE(members_compare_arguments, MEMBERS_COMPARE_ARGUMENTS_FIELDS);
 
-#define MEMBERS_DIFFERENCE_FIELDS(F)                                                 \
-	F(encoded_prefixes, missing, OPERATOR,                                       \
-	  "those that the group lacks, or has only for a time")                      \
-	F(encoded_prefixes, extra, OPERATOR, "members that are not in the list")     \
-	F(covered_vport_list, covered, OPERATOR,                                     \
-	  "the vports whose own addresses the new blocks cover", .omit_empty = true) \
+#define MEMBERS_DIFFERENCE_FIELDS(F)                                                     \
+	F(encoded_prefixes, missing, OPERATOR,                                           \
+	  "those that the group lacks, or has only for a time")                          \
+	F(encoded_prefixes, extra, OPERATOR, "members that are not in the list")         \
+	F(covered_vport_list, covered, OPERATOR,                                         \
+	  "the vports whose own addresses the new blocks cover", .omit_empty = true)     \
+	F(boolean, only_allows, OPERATOR, "no rule denies the group's members anything", \
+	  .omit_empty = true)                                                            \
 	F(u32, members, OPERATOR, "the number of members")
 RECORD_DECLARE(members_difference, MEMBERS_DIFFERENCE_FIELDS);
 OPERATION_DECLARE(members_compare, members_compare_arguments, members_difference);

@@ -208,6 +208,7 @@ struct replacement {
 	struct prefix_list missing;
 	struct prefix_list extra;
 	uint32_t nr; /* number of members before the replacement */
+	bool only_allows;
 	struct covered_vport_list covered;
 };
 
@@ -246,6 +247,7 @@ static int find_replacement(const struct dfw_context *context, struct arena *are
 		return r;
 	replacement->nr = found.members;
 	replacement->covered = found.covered;
+	replacement->only_allows |= found.only_allows;
 	r = unite_prefixes(&replacement->missing, found.missing);
 	if (r < 0)
 		return r;
@@ -337,17 +339,23 @@ static int count_change(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 
-/* Whether the single entries are evidently an earlier version of a group's first list. */
-static bool is_earlier_version(const struct members_result *result, size_t nr_listed,
-			       size_t nr_common)
+/* A group's first list may find its own earlier version among the single entries. Doubt about an
+ * entry then narrows an allowance, and widens a denial. */
+enum singles_fate { SINGLES_STAY, LISTED_SINGLES_GO, ALL_SINGLES_GO };
+
+static enum singles_fate find_singles_fate(const struct members_result *result, bool only_allows,
+					   size_t nr_listed, size_t nr_common)
 {
 	const bool is_first = result->added.value == (int64_t)nr_listed && !result->removed.value;
 
-	return is_first && nr_common > FEW_SINGLES && nr_common > nr_listed / 2;
+	if (is_first && only_allows && nr_common)
+		return ALL_SINGLES_GO;
+	if (is_first && nr_common > FEW_SINGLES && nr_common > nr_listed / 2)
+		return LISTED_SINGLES_GO;
+	return SINGLES_STAY;
 }
 
-/* After a replacement, removes all single entries if that is forced. Of an earlier version of the
- * list it removes those that the list has now. */
+/* After a replacement, removes those single entries that must go. If it is forced, all do. */
 static int settle_single_entries(const struct dfw_context *context, struct arena *arena,
 				 const struct group_change_arguments *arguments,
 				 struct members_result *result)
@@ -362,6 +370,7 @@ static int settle_single_entries(const struct dfw_context *context, struct arena
 	_cleanup_prefixes_ struct prefix_list listed = {}, others = {};
 	struct prefix_list *leaving = &singles.extra;
 	struct members_result done;
+	enum singles_fate fate;
 	int r = find_replacement(context, arena, &operation_members_compare, &comparison, &singles);
 
 	if (r < 0 || !singles.nr)
@@ -371,9 +380,10 @@ static int settle_single_entries(const struct dfw_context *context, struct arena
 		return r;
 	prefix_list_change(&others, leaving, true);
 	prefix_list_remove(&others, &listed);
-	if (is_waived_by_name(arguments->change.force, CHECK_LOST_DENIAL))
+	fate = find_singles_fate(result, singles.only_allows, listed.nr, singles.nr - others.nr);
+	if (fate == ALL_SINGLES_GO || is_waived_by_name(arguments->change.force, CHECK_LOST_DENIAL))
 		result->removed.value += (int64_t)others.nr;
-	else if (is_earlier_version(result, listed.nr, singles.nr - others.nr))
+	else if (fate == LISTED_SINGLES_GO)
 		prefix_list_remove(leaving, &others);
 	else
 		prefix_list_free(leaving);

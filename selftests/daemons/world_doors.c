@@ -215,6 +215,24 @@ static void test_loaded_lists(const char *where)
 	}
 }
 
+static void test_allowed_lists(void)
+{
+	TEST("whom the first list of an allowance drops from its earlier version is out")
+	{
+		CHECK(enforces("group old { }\ngroup new { }\na: allow in from old, new\n"));
+		CHECK(does("group add old 10.77.0.20 10.77.0.21") && reaches(21, 1, 80));
+		CHECK(loads("group add old --replace", "10.77.0.20\n", "1 removed, 1 in total"));
+		CHECK(reaches(20, 1, 80) && !reaches(21, 1, 80));
+	}
+	TEST("a single entry beside an unrelated list, or beside a later one, stays")
+	{
+		CHECK(does("group add new 10.77.0.22") && does("group add old 10.77.0.23"));
+		CHECK(loads("group add new --replace", "10.77.0.24\n", "keeps 1 member"));
+		CHECK(loads("group add old --replace", "10.77.0.25\n", "keeps 1 member"));
+		CHECK(reaches(22, 1, 80) && reaches(23, 1, 80) && !reaches(20, 1, 80));
+	}
+}
+
 static void test_lost_denials(void)
 {
 	TEST("a VM does not leave a denial by a change of its tags")
@@ -465,6 +483,7 @@ int main(void)
 	test_drift();
 	test_loaded_lists("");
 	test_loaded_lists("--network default");
+	test_allowed_lists();
 	test_lost_denials();
 	test_void_denials();
 	test_base_and_countdown();
