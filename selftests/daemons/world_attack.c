@@ -819,6 +819,11 @@ static void serve_call(struct http_call *request)
 			send_event(request, kinds[i]->events.items[request->version++]);
 }
 
+long http_status(const struct http_call *call UNUSED)
+{
+	return 200;
+}
+
 static void put_object(struct watched_kind *kind, const char *metadata, const char *rest)
 {
 	strings_add(

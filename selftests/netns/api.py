@@ -360,7 +360,7 @@ def comments():
     ask("PUT", "groups/db", {"name": "db", "members": ["10.1.0.0", "10.1.0.1", "10.1.0.3"]})
     ask("PUT", "groups/web", {"name": "web", "members": ["tag app=www"]})
     ask("PUT", "rules/web-db", {"name": "web-db", "tier": "shop", "text": "allow to db"})
-    ask("PUT", "tiers/rest?first=true", {"name": "rest"})
+    ask("PUT", "tiers/rest?first=true&force=lost-denial", {"name": "rest"})
     ask("PUT", "rules/shop/ssh?before=web-db", {"name": "ssh", "tier": "shop", "text": "drop"})
     same(text(), """# The shop.
 group web { tag app=www } # front
@@ -430,10 +430,12 @@ def conditions():
                          ("policy", {"main": "m", "files": [{"name": "m", "text": POLICY}]})):
         old = ask("GET", path)
         match = {"If-Match": old.headers["ETag"]}
-        tried = ask("PUT", f"{path}?dry_run=true", old.json | change, 200, match).json
+        # The new policy discards the edit of web-db.
+        forced = f"{path}?force=lost-denial"
+        tried = ask("PUT", f"{forced}&dry_run=true", old.json | change, 200, match).json
         assert tried["changed"] and ("diff" in tried) == (path != "vports/vm1")
         ask("GET", path, None, 304, {"If-None-Match": old.headers["ETag"]})
-        ask("PUT", path, old.json | change, 200, match)
+        ask("PUT", forced, old.json | change, 200, match)
         ask("PUT", path, old.json, 412, match)
         new = ask("GET", path).json
         if path == "policy":
@@ -458,7 +460,7 @@ def operations_conditions():
     ask("POST", "operations/policy-stage", texts)
     for path, name, body in (("policy", "stage-promote", {}),
                              ("policy", "rule-add", {"rule": "n: drop", "tier": "shop"}),
-                             ("policy", "policy-apply", texts),
+                             ("policy", "policy-apply", texts | {"force": ["lost-denial"]}),
                              ("policy", "policy-rollback", {}),
                              ("vports/two", "vport-set", {"name": "two", "tags": {"c": "d"}}),
                              ("vports/two", "quarantine", {"name": "two"}),

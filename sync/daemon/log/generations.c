@@ -727,6 +727,14 @@ static int write_generation(struct apply *apply, struct arena *arena,
 	return r;
 }
 
+/* A cluster's first policy replaces nothing, though its author's host may have brought its own. */
+static bool is_outdated(const struct apply *apply, struct arena *arena,
+			const struct policy_generation *latest)
+{
+	return latest->policy.generation && generation_outdates(latest, &apply->update) &&
+	       !overtakes_rollout(apply, arena);
+}
+
 /* Merges the update into the latest generation, and ends the apply. Returns as
  * write_generation(). */
 static int merge_and_write(struct apply *apply)
@@ -747,8 +755,7 @@ static int merge_and_write(struct apply *apply)
 			    active.number);
 	if (!latest)
 		return -EAGAIN;
-	if (is_late_merge ||
-	    (generation_outdates(latest, &apply->update) && !overtakes_rollout(apply, &arena))) {
+	if (is_late_merge || is_outdated(apply, &arena, latest)) {
 		apply_end(apply, active.number, WRITE_STALE);
 		return 0;
 	}
