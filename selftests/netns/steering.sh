@@ -186,7 +186,7 @@ flood() {
 it "a flood at one vport costs its neighbour no packet" flood
 tells_busy() {
     holds a '[.problems[] | select(.name == "inspector-busy") | .subject] == ["vm2"]' &&
-        [[ $(ctl status) == *vm2*inspector-busy* ]] || because "${FAIL_REASON:-$(ctl status)}"
+        [[ $(ctl status) == *inspector-busy*vm2* ]] || because "${FAIL_REASON:-$(ctl status)}"
 }
 it "...and status names only the flooded vport" tells_busy
 
