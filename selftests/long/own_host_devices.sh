@@ -112,11 +112,13 @@ ask_oracle() {
 }
 must "nftables gives the expected outcomes" ask_oracle
 
+# The file also has the guard of the guest's device.
+has_boot_rules() { [[ -e $STATE/guard.nft ]] && grep -qF "dfw-$ID/boot" "$STATE/guard.nft"; }
 unconfirmed() {
     start && apply <<<"$POLICY" && vport_add 1 && quiet uplink add up0 &&
         quiet vport add vm2 --dev tap2 --mac "${VM_MAC[2]}" --ip 10.78.0.2 --ip fd78::2 &&
         quiet vport add me --type host --confirm 1h && agrees outcomes &&
-        [[ ! -e $STATE/guard.nft ]] && quiet vport confirm me && [[ -e $STATE/guard.nft ]] &&
+        not has_boot_rules && quiet vport confirm me && has_boot_rules &&
         quiet status --drift && quiet status && grep -q "protects all devices" "$TMP/out"
 }
 must "one vport gives the same, and is saved for the boot only once it is confirmed" unconfirmed
@@ -236,7 +238,7 @@ proxmox() {
 
 leaves() {
     apply <<<"$POLICY" && quiet vport set me --mode enforce --confirm 0 && quiet vport del me &&
-        no_table host && [[ ! -e $STATE/guard.nft ]] && cp "$TMP/unfiltered" "$TMP/expected" &&
+        no_table host && not has_boot_rules && cp "$TMP/unfiltered" "$TMP/expected" &&
         agrees outcomes
 }
 it "deleting the vport leaves nothing behind" leaves
