@@ -20,6 +20,7 @@
 #include "sync/wire.h"
 #include "common/base/util.h"
 
+#define REFUSAL_INTERVALS 10
 #define CALL_TIMEOUT_MS	  3000
 #define RENEW_MS	  1000
 #define PASSWORD_FILE_MAX 1024
@@ -41,7 +42,7 @@ struct etcd {
 	bool reachable;
 	int64_t since_ms;
 	char error[2 * ETCD_ERROR_LEN];
-	char refusal[2 * ETCD_ERROR_LEN]; /* etcd's answer to the campaign that has failed, or "" */
+	int64_t refusal_ms; /* until then, `error` is etcd's refusal of a campaign, and stays */
 
 	struct http_call *call; /* NULL: no request is under way */
 	etcd_answered *answered;
@@ -62,8 +63,9 @@ static void fail_over(struct etcd *etcd, const char *reason)
 {
 	const size_t nr = http_endpoints(etcd->http);
 
-	snprintf(etcd->error, sizeof(etcd->error), "%.100s: %.200s",
-		 http_url(etcd->http, etcd->endpoint), reason);
+	if (etcd->now_ms >= etcd->refusal_ms)
+		snprintf(etcd->error, sizeof(etcd->error), "%.100s: %.200s",
+			 http_url(etcd->http, etcd->endpoint), reason);
 	etcd->endpoint = (etcd->endpoint + 1) % nr;
 	if (nr > 1)
 		etcd->counters.failovers++;
@@ -134,9 +136,11 @@ static void on_etcd_error(struct etcd *etcd, const struct http_result *result)
 		etcd->counters.denied++;
 	snprintf(reason, sizeof(reason), "%s%s", error.text,
 		 error.code == ETCD_EXHAUSTED ? "; if it is full, compact it" : "");
+	etcd->refusal_ms = 0;
 	fail_over(etcd, reason);
+	/* The error of a dead endpoint must not hide this one before the next campaign. */
 	if (etcd->campaigning)
-		memcpy(etcd->refusal, etcd->error, sizeof(etcd->refusal));
+		etcd->refusal_ms = etcd->now_ms + REFUSAL_INTERVALS * etcd->interval_ms;
 }
 
 /* ---- Requests -------------------------------------------------------------------------------- */
@@ -198,11 +202,11 @@ static void on_key(struct etcd *etcd, const struct etcd_answer *answer)
 	}
 	etcd->failures = 0;
 	/* Keep the error of a failed campaign: reads still succeed if etcd is full, or this user
-	 * may not write. A dead endpoint must not hide that. */
-	if (!etcd->campaigning || key->lease)
-		etcd->error[0] = etcd->refusal[0] = '\0';
-	else if (etcd->refusal[0])
-		memcpy(etcd->error, etcd->refusal, sizeof(etcd->error));
+	 * may not write. */
+	if (!etcd->campaigning || key->lease) {
+		etcd->error[0] = '\0';
+		etcd->refusal_ms = 0;
+	}
 	etcd->token_worked = true;
 	etcd->poll_ms = etcd->now_ms + (etcd->own.lease ? RENEW_MS : etcd->interval_ms);
 }
