@@ -75,6 +75,8 @@ static int take_scalar(const struct asset_reader *reader, const json_t *value,
 
 	if (json_is_integer(value))
 		text = arena_printf(reader->arena, "%lld", (long long)json_integer_value(value));
+	else if (json_is_real(value))
+		text = arena_printf(reader->arena, "%.15g", json_real_value(value));
 	else if (json_is_boolean(value))
 		text = json_is_true(value) ? "true" : "false";
 	if (!text)

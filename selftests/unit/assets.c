@@ -132,6 +132,8 @@ static const struct {
 	 "KEY=COLUMN"},
 	{"an object for a tag", "{'name':'a','role':{}}", "tag:role=role",
 	 "f:1: role is not a text; for an object, name a member, as in role.name"},
+	{"a number with a point, as NetBox's vcpus", "{'name':'a','cpus':2.0,'load':0.5}", "",
+	 "1:a cpus=2 load=0.5"},
 	{"labels without keys", "name,tags\na,pci", "",
 	 "f:2: \"pci\" is not KEY=VALUE; for such labels, give --list KEY=tags"},
 	{"a tag twice", "name,app,tags\na,1,app=2", "", "f:2: the tag app is given twice"},
