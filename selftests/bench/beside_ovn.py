@@ -80,7 +80,7 @@ class ScatteredEstate(Fleet):
     def retag(self, turn: int) -> float:
         """Gives a VM an application and a role that are probably new to its host."""
         return self.cost("vport", "set", self.host.vports[1 + turn].name,
-                         "--tag", f"app=a{4 + turn}", "--tag", "tier=db", "--force=lost-denial")
+                         "--tag", f"app=a{4 + turn}", "--tag", "tier=db")
 
 
 def references_mb(host: Member) -> float:
