@@ -102,20 +102,19 @@ it "after a fallback the original has its rights" falls_back
 
 in_pipeline() {
     echo 'assert drop from tag env=test to tag env=prod' >>site.dfw &&
-        runs a vport list -j && mv out vports.json &&
-        saying "$DFWCTL" policy test site.dfw --vports vports.json --inventory inventory.json &&
+        types "Test the policy meanwhile" &&
         sed 's/ drop from test to prod/ allow from test to prod/' site.dfw >wrong.dfw &&
         not "$DFWCTL" policy test wrong.dfw --vports vports.json --inventory inventory.json >out &&
         printed "is broken: from machine/app" &&
         saying "$DFWCTL" policy test site.dfw --inventory inventory.json && printed unproven &&
-        types "Test the policy meanwhile" &&
         runs a machine list -j && mv out machines.json || return 1
     for words in "policy diff site.dfw wrong.dfw" \
         "report site.dfw -o r.html"; do
         # shellcheck disable=SC2086
         saying "$DFWCTL" $words --vports vports.json --inventory machines.json || return 1
     done
-    grep -q "machine" r.html && echo 'typo: allow from tag app=none to shop-db' >>site.dfw &&
+    grep -q "machine" r.html &&
+        echo 'tier mine { typo: allow from tag app=none to shop-db }' >>site.dfw &&
         saying "$DFWCTL" -j policy lint site.dfw --vports vports.json --inventory inventory.json &&
         printed typo && not grep -q app7-sql out
 }

@@ -24,6 +24,7 @@ types() {
         "systemctl stop dfwsyncd dfwd")
             syncd_end_on "$host" TERM && dfwd_end_on "$host" TERM ;;
         "systemctl start dfwd dfwsyncd") host_rise "$host" ;;
+        "dfwctl "*" > "*) runs "$host" "${words[@]:1:${#words[@]}-3}" && cp out "${words[-1]}" ;;
         dfwctl*) runs "$host" "${words[@]:1}" ;;
         dfw-follow*) saying on "$host" "${words[@]}" ;;
         *) saying on "$host" sh -c "$line" ;;
