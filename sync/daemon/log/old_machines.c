@@ -46,7 +46,7 @@ void old_machines_read(struct arena *arena, const struct log_entry *entry, struc
 				    .clock = entry->clock};
 		struct string_map values = {};
 
-		if (change->before && change->after)
+		if (change->after)
 			clear_old_fields(arena, facts, fact);
 		else
 			*list_push(arena, facts) = fact;
