@@ -49,25 +49,22 @@ finds() {
         picture estate-zone && timed "matrix?find=p4&from=a1&to=a1" && shows estate/a1-db .panel
 }
 it "it finds an application by its name or a VM's, and shows it with its peers" finds
+# So large a draft does not outlast a reload, so the page only changes its address. Lint and the
+# check never answer, and no answer has the whole outline.
 reviews() {
     drafts "extra: allow from a1-web to $NEWEST-db service tcp 99" &&
-        holds "the('button:enabled', 'Review the change')" && timed "policy?tab=review" &&
+        holds "withhold(/policy-(lint|check)/)" && holds "location.hash = '#policy?tab=review'" &&
         shows "1 change: newly allowed" .review && shows "a1-web → $NEWEST-db" .effects &&
-        picture estate-review && timed matrix && zones "a1 $NEWEST newcomer" &&
-        press "Discard the draft"
-}
-it "a draft's new rule is reviewed, and its zones then need attention" reviews
-# The slower answers of lint and of the check never come, and no answer has the whole outline.
-reviews_without_rest() {
-    drafts "extra: allow from a2-web to a1-db service tcp 99" &&
-        holds "withhold(/policy-(lint|check)/)" &&
-        holds "location.hash = '#policy?tab=review'" && shows "newly allowed" .review &&
+        holds "the('button:enabled', 'Apply')" && picture estate-review &&
         holds "answerSizes('policy-draft').every(bytes => bytes < 10000)" &&
         holds "['policy-diff', 'policy-draft'].map(name => requests(name)[0].duration | 0)" &&
-        echo "# ms for the diff, and for its rules: $SAID" &&
-        click "the('button', 'Discard the draft')"
+        echo "# ms for the diff, and for its rules: $SAID"
 }
-it "the review waits only for its diff, and for the rules that this names" reviews_without_rest
+it "the review of a new rule waits only for its diff, and for the rules that this names" reviews
+proves_draft() {
+    holds "location.hash = '#matrix'" && zones "a1 $NEWEST newcomer" && press "Discard the draft"
+}
+it "the draft's zones then need attention" proves_draft
 one_vm() {
     timed "vms?vm=p4" && shows a1-app "[data-label=Destination]" && fill tag owner=ops &&
         shows "No effect on traffic" .preview && press "Apply tag change" &&

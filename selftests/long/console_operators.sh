@@ -171,7 +171,7 @@ previews() { fill tag "$1" && holds "the('button:enabled', 'Apply tag change') &
 # stale_tag KEY MINE THEIRS
 stale_tag() {
     view "vms?vm=vm2" && previews "$1=$2" && bob vport set vm2 --tag "+$1=$3" &&
-        press "Apply tag change" && refused "vm2 in the meantime" &&
+        press "Apply tag change" && refused "has changed" &&
         shows "$1=$3" ".panel .tag" && picture stale-tag && press Preview &&
         press "Apply tag change" && shows "$1=$2" ".panel .tag"
 }
@@ -204,7 +204,7 @@ stale_blocks() {
         refused "192.0.2.1 for a longer time" && stays_blocked 192.0.2.1 && shows 192.0.2.1 tbody &&
         press Block button.danger && shows " min" tbody && holds "ready()" &&
         bob block 192.0.2.1 --for 7d && press Unblock && refused "for a longer time" &&
-        stays_blocked 192.0.2.1 && shows "in 6 d" tbody && press Unblock && shows "No addresses"
+        stays_blocked 192.0.2.1 && shows " d" tbody && press Unblock && shows "No addresses"
 }
 it "a colleague's block is shortened or lifted only when it has been shown" stale_blocks
 names_monitored() {

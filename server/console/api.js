@@ -123,14 +123,17 @@ let policyState;
 
 const isDueSoon = ({live, due}) => live && due <= performance.now() + LIVE_MS;
 
-// Takes a result of `status`. If the policy has changed, all queries that would wait are repeated,
-// and are `outdated` meanwhile. A sentence about an earlier generation is removed.
+// Takes a result of `status`. If the policy has changed, all queries are `outdated` until they
+// have been repeated. A sentence about an earlier generation is removed.
 export function noticeStatus({generation = 0, went_back_to: wentBack}) {
   const state = [generation, wentBack].join();
   if (state === policyState) return;
   if (policyState) {
-    for (const entry of queries.values())
-      if (!isDueSoon(entry) && !entry.loading) load(Object.assign(entry, {outdated: true}));
+    for (const entry of queries.values()) {
+      if (entry.loading) continue;
+      entry.outdated = true;
+      if (!isDueSoon(entry)) load(entry);
+    }
   }
   policyState = state;
   session.generation = generation;

@@ -19,6 +19,7 @@ const REWORDINGS = [
   [/(?:with |of )`dfwctl policy (?:diff|history)[^`]*`/g, 'under History'],
   [/see `dfwctl policy history`/g, 'see History'],
   [/see `policy check`/g, 'see Text'],
+  [/^the precondition failed: /g, ''],
   [/(?<=^|\s)\S*?([^\s/:]+\.dfw|(?<=\/)[^\s/:]+):(\d+)(?::\d+)?: /gm, '$1, line $2: '],
 ];
 
