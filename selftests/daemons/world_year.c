@@ -304,11 +304,13 @@ static bool any_reports(const char *name)
 }
 
 /* The host's own devices are virtual here, so dfw takes them for VMs without a vport. And a loss of
- * flows is reported for longer than a story waits. */
+ * flows, or of their records in a crash, is reported for longer than a story waits. */
 static bool is_no_fault(const json_t *problem)
 {
 	if (strcmp(json_text(problem, "name"), "unguarded") == 0)
 		return strncmp(json_text(problem, "subject"), "vm", 2) != 0;
+	if (strcmp(json_text(problem, "name"), "records-lost") == 0)
+		return strstr(json_text(problem, "text"), "has crashed");
 	return strcmp(json_text(problem, "name"), "flows-lost") == 0;
 }
 

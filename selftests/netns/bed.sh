@@ -38,7 +38,7 @@ feed_arrives() {
 }
 scenario "the unit of the feeds brings a new list to another host" feed_follows
 
-found_on() { types "Query the cluster" && grep -q "web1@a .* db1@$1" "$TMP/out"; }
+found_on() { TYPED_ON=c types "Ask any host" 1 1 && grep -q "web1@a .* db1@$1" "$TMP/out"; }
 migrates() {
     # The idle connections open in one burst, which the exporter may not keep up with.
     check_quickly || declares '^warning: b: dfw.* came faster than they were read$'
