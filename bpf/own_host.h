@@ -39,7 +39,7 @@ static __always_inline bool host_end(context_t *ctx, __u32 offset, bool v6, bool
 }
 
 /* Whether the link-layer header is as long as Ethernet's. */
-DFW_STEP bool has_ethernet_header(context_t *ctx)
+static __always_inline bool has_ethernet_header(context_t *ctx)
 {
 	return context_link_within(ctx, ETHERNET_BYTES) &&
 	       !context_link_within(ctx, ETHERNET_BYTES - 1);

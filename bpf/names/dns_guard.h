@@ -345,7 +345,7 @@ static __always_inline bool dns_read_next(context_t *ctx, struct packet *p, stru
 }
 
 /* Returns UNDECIDED if the packet's queries can be read, or a reason to drop. */
-DFW_STEP int dns_guard_begin(struct packet *p, struct host_name *name)
+static __always_inline int dns_guard_begin(struct packet *p, struct host_name *name)
 {
 	if (!p || !name)
 		return DFW_REASON_INTERNAL;

@@ -439,7 +439,7 @@ static long hello_each(__u64 index __attribute__((unused)), void *data)
 
 /* Reads the segment that `first`, `bytes` and `offset` describe, and extends the transcript.
  * Returns enum hello_result. After HELLO_NAMED, `name` is valid. */
-DFW_STEP int hello_read(context_t *ctx, struct hello *hello)
+static __always_inline int hello_read(context_t *ctx, struct hello *hello)
 {
 	struct hello_walk walk = {ctx, hello};
 

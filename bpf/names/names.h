@@ -510,8 +510,8 @@ static __always_inline __u32 slot_after(__u32 slot, bool used)
 enum slot_content { SLOT_FREE, SLOT_USED, SLOT_OF_NAME };
 
 /* Refreshes an address's entry. Returns an enum slot_content. */
-DFW_STEP int name_use_slot(const struct packet *p, struct host_name *name,
-			   const struct dfw_addr *address, __u32 slot)
+static __always_inline int name_use_slot(const struct packet *p, struct host_name *name,
+					 const struct dfw_addr *address, __u32 slot)
 {
 	if (!name || !known_load(p, address, 0, slot))
 		return SLOT_FREE;
@@ -819,7 +819,7 @@ DFW_STEP bool rule_accepts_name(const struct packet *p, __u32 ruleset, __u32 slo
 }
 
 /* Records the first rule whose bit is set for the name in p->key.remote. */
-DFW_STEP int names_note_rule(const struct packet *p, __u32 ruleset, __u32 slot)
+static __always_inline int names_note_rule(const struct packet *p, __u32 ruleset, __u32 slot)
 {
 	struct query *query = bpf_map_lookup_elem(&queries, &(__u32){0});
 
