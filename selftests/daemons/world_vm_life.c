@@ -21,7 +21,8 @@
 #define AT_ONCE	    50
 #define INCOMPLETE  4
 
-#define BEYOND_RESERVE 5000 /* so many new records do not fit into what a full disk has reserved */
+/* So many records with five long tags take twice the 2 MiB that a full disk has reserved. */
+#define BEYOND_RESERVE 3000
 
 enum { WEB = 80, BACKUP = 81, LAB = 82, BY_NAME = 83 };
 
@@ -270,12 +271,14 @@ static void test_imports(void)
 	}
 	TEST("an import names the host whose disk is full, which gets the change later")
 	{
+		const char *value = text("v%0199d", 0);
 		struct string_list rows = {};
 
-		strings_add(&arena, &rows, "name,ip,app\nnew1,,crm\nnew2,,crm");
+		strings_add(&arena, &rows, "name,ip,app,a,b,c,d,e\nnew1,,crm,,,,,\nnew2,,crm,,,,,");
 		for (int i = 0; i < BEYOND_RESERVE; i++)
 			strings_add(&arena, &rows,
-				    text("m%d,172.20.%d.%d,crm", i, i / 250, i % 250 + 1));
+				    text("m%1$d,172.20.%2$d.%3$d,crm,%4$s,%4$s,%4$s,%4$s,%4$s", i,
+					 i / 250, i % 250 + 1, value));
 		on(1);
 		ground.fill_disk(true);
 		on(0);
