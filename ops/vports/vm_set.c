@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Changes the records of VMs and machines outside, and forgets those of earlier VMs. The VMs' hosts
  * check their parts of a command. This host's dfwd then writes all of it into the inventory. */
+#include <sodium.h>
+
 #include "libdfw/store/vports.h"
 #include "ops/cluster/cluster_records.h"
 #include "ops/rpc/cluster_operation.h"
@@ -49,6 +51,7 @@ struct vm_job {
 	bool has_other_hosts;
 	DICT_OF(struct chosen_nic) chosen; /* by the name of the vport */
 	LIST_OF(struct host_batch) batches;
+	const char *id;		       /* joins the audit entries of several hosts; or NULL */
 	struct vm_batch_answer answer; /* of the dfwd that the context addresses */
 };
 
@@ -297,7 +300,8 @@ static struct vm_batch request_of(const struct vm_job *job, const struct vm_chan
 					     .if_match = given->if_match,
 					     .tenant_etag = given->tenant_etag,
 					     .confirm = given->confirm,
-					     .force = given->force}};
+					     .force = given->force},
+				 .batch = job->id};
 
 	if (changes->nr == 1 && job->batches.nr == 1)
 		batch.request.change = changes->items[0];
@@ -512,6 +516,14 @@ static int by_vport(const void *left, const void *right)
 	return strcmp(a->now.vport.name, b->now.vport.name);
 }
 
+static const char *random_id(struct arena *arena)
+{
+	uint64_t number;
+
+	randombytes_buf(&number, sizeof(number));
+	return arena_printf(arena, "%016llx", (unsigned long long)number);
+}
+
 static int set_vms(const struct dfw_context *context, struct arena *arena,
 		   const struct vm_set_arguments *arguments, struct vm_set_result *result)
 {
@@ -525,6 +537,8 @@ static int set_vms(const struct dfw_context *context, struct arena *arena,
 	db_close(&job.db);
 	if (r < 0)
 		return r;
+	if (job.batches.nr > 1)
+		job.id = random_id(arena);
 	r = send_batches(&job);
 	if (r == 0)
 		r = make_result(&job, result);

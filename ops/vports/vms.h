@@ -126,7 +126,7 @@ RECORD_DECLARE(remote_changes, REMOTE_CHANGES_FIELDS);
 	F(vm_set_arguments, request, OPERATOR, "", .embedded = true)               \
 	F(remote_changes_list, elsewhere, OPERATOR, "changes of other hosts' VMs", \
 	  .omit_empty = true)                                                      \
-	F(optional_string, batch, OPERATOR, "release 0.8 sends it", .omit_empty = true)
+	F(optional_string, batch, OPERATOR, "the same for all hosts", .omit_empty = true)
 RECORD_DECLARE(vm_batch, VM_BATCH_FIELDS);
 
 #define VM_BATCH_ANSWER_FIELDS(F)                                                                 \
