@@ -201,7 +201,7 @@ static bool call(const char *name, const char *members)
 	for (char *at = text; (at = strchr(at, '\''));)
 		*at = '"';
 	arguments = json_loads(text, 0, NULL);
-	if (operation_argument(row, "base"))
+	if (begins_with(name, "policy-") && operation_argument(row, "base"))
 		json_object_set_new(arguments, "base",
 				    json_integer(number_of("-j cluster status", "generation")));
 	CHECK(arguments && operation_check(row, arguments) == 0);

@@ -248,7 +248,7 @@ static void test_ambiguous(void)
 	{
 		on(0);
 		CHECK(dfwctl("trace --from 10.77.0.2 --to vm1 81") >= 0 &&
-		      or_show(has_words(printed, "(ambiguous)*no-guest"), "trace"));
+		      or_show(has_words(printed, "(ambiguous)*dfw/ambiguous-peer"), "trace"));
 		CHECK(writes(POLICY_FILE, RULES "more: allow in from web service tcp 84\n"));
 		CHECK(dfwctl("policy diff active " POLICY_FILE) >= 0 &&
 		      or_show(strstr(printed, "(fd77::2)") && !strstr(printed, "(10.77.0.2)"),

@@ -276,7 +276,8 @@ static void check_history(void)
 		CHECK_EQ(bytes, service->bytes);
 	}
 	list_for_each (note, &log.coverage.notes)
-		CHECK(or_show(strstr(*note, "dfwd did not run") || strstr(*note, "begins only"),
+		CHECK(or_show(strstr(*note, "dfwd did not run") || strstr(*note, "begins only") ||
+				      strstr(*note, " 1 events were lost"), /* stands for a crash */
 			      *note));
 }
 

@@ -89,6 +89,7 @@ changes_to() {
 }
 
 TREE=$(dirname "$OURS")
+APPLY_FORCE=lost-denial # both releases know this check
 begin() { dfwd_start && vport_add 1 && vport_add 2 && apply_open 5201 7000 7002 7020 && traffic; }
 blocks() {
     ip -n "$WIRE" addr add 10.77.0.201/24 dev w0 && ip -n "$WIRE" addr add 10.77.0.202/24 dev w0 &&

@@ -402,7 +402,8 @@ vport_add() {
 # Applies the policy on stdin.
 apply() {
     cat >"$TMP/policy.dfw"
-    ctl policy apply --force=lost-denial,void-denial "$TMP/policy.dfw" >"$TMP/out" 2>&1 ||
+    ctl policy apply --force="${APPLY_FORCE:-lost-denial,void-denial}" "$TMP/policy.dfw" \
+        >"$TMP/out" 2>&1 ||
         because "policy apply: $(cat "$TMP/out")"
 }
 

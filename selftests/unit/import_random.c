@@ -428,7 +428,8 @@ static void import_ufw(void)
 	CHECK(mkdir(folder, 0700) == 0);
 	put_file(TEXT("%s/ufw", folder), settings);
 	for (size_t i = 0; i < ARRAY_SIZE(files); i++)
-		put_file(TEXT("%s/%s.rules", folder, files[i]), i == chosen ? input : "");
+		put_file(TEXT("%s/%s.rules", folder, files[i]),
+			 i == chosen ? input : "*filter\nCOMMIT\n");
 	firewall.vport = model.base == FORWARD ? NULL : "*";
 	read_ipset_text(&firewall, "sets", input);
 	CHECK(read_ufw(&firewall, folder) == 0);

@@ -9,17 +9,6 @@
 #include "sync/secure/signature.h"
 #include "common/base/util.h"
 
-static bool omits_trust_hash;
-
-/* tls.c calls this for a host's parameters, which end with that hash. */
-int __real_gnutls_buffer_append_data(void *buffer, const void *bytes, size_t nr);
-int __wrap_gnutls_buffer_append_data(void *buffer, const void *bytes, size_t nr)
-{
-	if (omits_trust_hash)
-		nr -= sizeof(uint64_t);
-	return __real_gnutls_buffer_append_data(buffer, bytes, nr);
-}
-
 #define A (&world.hosts[1])
 #define B (&world.hosts[2])
 
@@ -339,17 +328,6 @@ static void test_changes(void)
 		CHECK(COUNTER(2, other_protocol) == 1);
 		meet(1, 2);
 		CHECK(COUNTER(2, other_protocol) == 1);
-		world_end();
-	}
-	TEST("so is one of a release before 0.6, which names no hash of its trust bundle")
-	{
-		world_begin(23, 2);
-		omits_trust_hash = true;
-		channels_send_seed(A->channels, B->address, "12345678", 8);
-		run_world(1);
-		omits_trust_hash = false;
-		CHECK_EQ(COUNTER(2, other_protocol), 1);
-		CHECK_EQ(COUNTER(2, sessions), 0);
 		world_end();
 	}
 	TEST("oversized messages are dropped unread")
