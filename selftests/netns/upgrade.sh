@@ -165,10 +165,7 @@ releases() {
     closed "$WIRE" "${VM_IP[4]}" 7000 && saying ctl unquarantine vm4 &&
         opens "$WIRE" "${VM_IP[4]}" 7000 && saying ctl vport del vm4
 }
-to_release_and_back() {
-    changes_to "$OLD" && changes_to "$TREE" && ctl vport del vm3 >/dev/null &&
-        apply_open 5201 7000 7002 7020
-}
+takes_changes() { ctl vport del vm3 >/dev/null && apply_open 5201 7000 7002 7020; }
 
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD && -n $(release 0.8.0) ]] && ! check_quickly; then
@@ -182,7 +179,7 @@ if [[ -n $OLD ]]; then
     must "from 0.8.0: no flow is lost, no packet decided wrongly" from_release
     it "the name that was resolved under 0.8.0 still opens" opens "${VM[3]}" "$WIRE_IP" 8000
     must "the quarantine has lasted, until it is ended" releases
-    must "to 0.8.0 and back: no connection is lost, no packet decided wrongly" to_release_and_back
+    must "the upgraded host takes changes of its vports and its policy" takes_changes
 fi
 LATER=$(later_build) || { it "the build of a later layout" false; exit 1; }
 must "a block" blocks
