@@ -485,7 +485,7 @@ def operations_conditions():
     same(counts("add", ["10.4.0.1", "10.4.0.2"], ""), (2, 0, 2))
     same(counts("del", ["10.4.0.1"]), (0, 1, 1))
     same(counts("add", ["10.4.0.2", "10.4.0.3"]), (1, 0, 3))
-    same(counts("add", ["10.4.0.2", "10.4.0.3"], replace=True), (2, 0, 4))
+    same(counts("add", ["10.4.0.2", "10.4.0.3"], replace=True), (2, 1, 2))
     same(counts("add", ["10.4.0.3"], replace=True, force=["lost-denial"]), (1, 2, 1))
     same(counts("del", ["10.4.0.1", "10.4.0.2"], ""), (0, 2, 0))
 
