@@ -116,10 +116,10 @@ def figures(out):
         yield f"{name} / {VM_RELEASE}", added["dfw"] / added[VM_RELEASE], SLOWER_LIMIT, True
     for row in out["rows"]:
         missed = row.get("missed", {}).values()
-        if row["limit"] is not None and "ratio" in row:
+        if row.get("limit") is not None and "ratio" in row:
             name = f"{row['name']} / {RELEASE}"
             yield name, row["ratio"], row["limit"], True, *missed
-        elif row["limit"] is not None:
+        elif row.get("limit") is not None:
             less = not row.get("at_least")
             yield f"{row['name']}, {row['unit']}", row["figure"], row["limit"], less, *missed
     sets = {}
