@@ -162,6 +162,7 @@ plain_text() {
         { print from ? substr($0, 1, from - 1) substr($0, to) : $0 }' |
         sed -E -e "s/${ID}[a-d]/INSTANCE/g; s,@[a-z0-9.-]+(/[0-9a-f]{16})?,,g" \
             -e '/^(host|slot|uuid|epoch) /d; /the flow log begins only at/d' \
+            -e 's/have the version [0-9]+/have a version/' \
             -e 's/; active on this host, the others follow//; s/[13] of [13] hosts?$/all hosts/' \
             -e 's/[A-Z][a-z]{2} [A-Z][a-z]{2} [0-9]{2} [0-9:]{5}/TIME/g' -e "$EVIDENCE" \
             -e 's/[0-9]{4}-[0-9-]{5}[ T]?//g; s/(^| )([0-9]{2}:){2}[0-9.]+(Z| |$)/\1TIME\3/g' \
@@ -191,6 +192,7 @@ answer() {
         json=$(<out) name=$1-${2:-}
         [[ ${KNOWN[$1]:-} && ! ${KNOWN[$1 ${2:-}]:-} ]] && name=$1
         [[ $* == "policy apply --dry-run"* ]] && name=policy-diff
+        [[ $* == "flow list --pairs"* ]] && name=flow-find
         printf '{"operation": "%s", "result": %s}\n' "${OPERATION[$name]:-$name}" \
             "${json//$'\n'/}" >>calls
     fi
