@@ -616,11 +616,21 @@ static void patch_nsx(int h, const char *root)
 	}
 }
 
+static bool nsx_has_vms(void)
+{
+	EACH_VM (vm)
+		if (!vm->is_finished)
+			return true;
+	return false;
+}
+
 static bool update_nsx(struct vm *any UNUSED)
 {
 	_cleanup_judge_ struct judge before = {}, now = {};
 	const int h = any_host();
 
+	if (!nsx_has_vms())
+		return false;
 	write_export(h);
 	patch_nsx(h, "/infra");
 	patch_nsx(h, ESTATE_PROJECT);
