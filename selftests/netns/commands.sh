@@ -193,6 +193,8 @@ answer() {
         [[ ${KNOWN[$1]:-} && ! ${KNOWN[$1 ${2:-}]:-} ]] && name=$1
         [[ $* == "policy apply --dry-run"* ]] && name=policy-diff
         [[ $* == "flow list --pairs"* ]] && name=flow-find
+        [[ $* == "sync status --counters"* ]] && name=sync-counters
+        [[ $* == "uplink list --counters"* ]] && name=uplink-stats
         printf '{"operation": "%s", "result": %s}\n' "${OPERATION[$name]:-$name}" \
             "${json//$'\n'/}" >>calls
     fi
