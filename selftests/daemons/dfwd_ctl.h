@@ -265,7 +265,10 @@ static inline bool datagram(struct conversation *c, bool to_vm, size_t bytes)
 {
 	struct frame f = conversation_frame(c, to_vm, IPPROTO_UDP);
 
-	frame_udp(&f, to_vm ? c->peer_port : c->vm_port, to_vm ? c->vm_port : c->peer_port, bytes);
+	if (to_vm)
+		frame_udp(&f, c->peer_port, c->vm_port, bytes);
+	else
+		frame_udp(&f, c->vm_port, c->peer_port, bytes);
 	return frame_passes(c->vm, to_vm, &f);
 }
 

@@ -227,6 +227,8 @@ static bool syn_passes(const struct judged_end *own, const struct judged_end *pe
 
 static void check_pair(struct judge *judge, size_t own, size_t peer, bool to_vm)
 {
+	const struct judged_end *from, *to;
+	const char *action = "drops";
 	const uint16_t port = estate_ports[below(ARRAY_SIZE(estate_ports))];
 	const struct judged_end *end = &judge->ends[own], *other = &judge->ends[peer];
 	enum nsx_truth wanted = to_vm ? verdict(judge, peer, own, port, false)
@@ -237,17 +239,25 @@ static void check_pair(struct judge *judge, size_t own, size_t peer, bool to_vm)
 		wanted = NSX_NO;
 	if (wanted == NSX_MAYBE)
 		return;
+	if (to_vm) {
+		from = other;
+		to = end;
+	} else {
+		from = end;
+		to = other;
+	}
+	if (passes)
+		action = "passes";
 	nr_verdicts[passes]++;
 	if (check_state.ok && passes != (wanted == NSX_YES)) {
-		const struct judged_end *from = to_vm ? other : end, *to = to_vm ? end : other;
-
 		dfwctl(text("trace --from 10.77.%d.%d --to 10.77.%d.%d tcp %u", from->nic,
 			    from->side.ip4[3], to->nic, to->side.ip4[3], port));
 		or_show(false, "the trace");
 	}
-	expect(passes == (wanted == NSX_YES), "NIC %d of %s %s port %u %s 10.77.%d.%d", end->nic,
-	       end->vm->machine, passes ? "passes" : "drops", port, to_vm ? "from" : "to",
-	       other->nic, other->side.ip4[3]);
+	expect(passes == (wanted == NSX_YES),
+	       "NIC %d of %s %s port %u from 10.77.%d.%d to 10.77.%d.%d", end->nic,
+	       end->vm->machine, action, port, from->nic, from->side.ip4[3], to->nic,
+	       to->side.ip4[3]);
 }
 
 /* Checks the NICs of one guest, or of all for NULL. */

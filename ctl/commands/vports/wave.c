@@ -66,9 +66,12 @@ static enum exit_status apply_wave(struct wave_job *job, const char *outcome)
 		return print_json(record_encode(machine_outcome, &result));
 	list_for_each (edit, &job->edits)
 		*list_push(&job->arena, &names) = edit->settings.name;
-	printf("wave %s: %zu %s %s %s: %s\n", job->wave, names.nr,
-	       names.nr == 1 ? "machine" : "machines", result.dry_run ? "would be" : "now", outcome,
-	       strings_joined(&job->arena, &names, " "));
+	printf("wave %s: %zu machine%s ", job->wave, names.nr, plural(names.nr));
+	if (result.dry_run)
+		printf("would be");
+	else
+		printf("now");
+	printf(" %s: %s\n", outcome, strings_joined(&job->arena, &names, " "));
 	return EXIT_DONE;
 }
 
