@@ -126,7 +126,8 @@ static bool judge_outcome(struct waiting *waiting, const struct query_outcome *o
 		return false;
 	if (outcome->answer)
 		record_decode(fact_progress, outcome->answer, waiting->arena, &progress);
-	if (progress.pending)
+	/* A large change can keep a host too busy to answer. */
+	if (progress.pending || outcome->status == -ETIMEDOUT)
 		return true;
 	string_set_add(&waiting->settled, outcome->host);
 	if (outcome->answer)
@@ -148,7 +149,7 @@ static int wait_for_others(struct waiting *waiting)
 		.command = operation_inventory_await.name,
 		.arguments =
 			arena_take_json(waiting->arena, record_encode(awaited_fact, &awaited))};
-	struct string_list pending;
+	struct query_outcome_list pending;
 
 	waiting->pause_ms = 1;
 	do {
@@ -158,13 +159,14 @@ static int wait_for_others(struct waiting *waiting)
 
 		if (r < 0)
 			return r;
-		pending = (struct string_list){};
+		pending = (struct query_outcome_list){};
 		list_for_each (outcome, &outcomes)
 			if (judge_outcome(waiting, outcome))
-				*list_push(waiting->arena, &pending) = outcome->host;
+				*list_push(waiting->arena, &pending) = *outcome;
 	} while (pending.nr && pause_waiting(waiting));
-	list_for_each (host, &pending)
-		name_host(waiting, *host, CODED(HOST_LAGS), "has not applied the change yet");
+	list_for_each (outcome, &pending)
+		name_host(waiting, outcome->host, CODED(HOST_LAGS),
+			  string_or(outcome->error, "has not applied the change yet"));
 	return 0;
 }
 

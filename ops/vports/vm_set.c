@@ -155,13 +155,14 @@ static int check_base_of_old_host(const struct vm_job *job, const char *vport,
 /* ---- Which host gets what -------------------------------------------------------------------- */
 
 /* Sets *host to the owner of a vport, or to NULL for the host that the context addresses. */
-static int find_owner(const struct vm_job *job, const char *vport, const char **host)
+static int find_owner(const struct vm_job *job, const struct vm_nic *nic, const char **host)
 {
+	const char *vport = nic->vport;
 	struct vport_location location;
 	int r;
 
 	*host = NULL;
-	if (!job->has_other_hosts || vport_is_here(job->context->instance, vport))
+	if (!job->has_other_hosts || (!nic->host && vport_is_here(job->context->instance, vport)))
 		return 0;
 	r = operation_invoke(locate, job->context, job->arena, &(struct locate_arguments){vport},
 			     &location);
@@ -201,7 +202,7 @@ static int assign_nic(struct vm_job *job, struct chosen_nic *chosen, const char 
 	struct vm_change change = chosen->change;
 	struct host_batch *batch;
 	const char *host;
-	int r = find_owner(job, chosen->nic.vport, &host);
+	int r = find_owner(job, &chosen->nic, &host);
 
 	if (r == 0 && change.base.set && chosen->nic.on_old_host) {
 		r = check_base_of_old_host(job, chosen->nic.vport, change.base);

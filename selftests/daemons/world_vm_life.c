@@ -264,6 +264,18 @@ static void test_imports(void)
 			CHECK(shows("vm import " ROWS " --outside", "VMs 1, machines outside 0"));
 		}
 	}
+	TEST("a change waits for a host that is too busy to answer")
+	{
+		pid_t command;
+		int status;
+
+		on(0);
+		kill(syncds[2], SIGSTOP);
+		command = spawn_words("dfwctl", "machine set nas --tag +app=store", host->log);
+		poll(NULL, 0, 3000);
+		kill(syncds[2], SIGCONT);
+		CHECK(waitpid(command, &status, 0) == command && status == 0);
+	}
 	TEST("a row that resembles a VM's name does not become a machine")
 	{
 		CHECK(writes(ROWS, "name,ip\nNEW1,10.79.0.1\nnew2.example.org,10.79.0.2\n"));
