@@ -143,6 +143,7 @@ $(S)/handshakes $(S)/liar: $(S)/%: $(B)/obj/selftests/support/attackers/%.o $(B)
 $(S)/frame $(S)/offloads $(S)/senders $(S)/signed_tcp: $(S)/%: $(B)/obj/selftests/support/qemu/%.o
 $(S)/verifier: $(call obj,selftests/datapath/bpf_verifier_stats.c)
 $(S)/connections: $(call obj,selftests/long/connections.c)
+$(S)/nsx_side: $(call obj,selftests/long/nsx_side.c) $(B)/obj/tested.a
 $(B)/sim: $(call obj,selftests/support/sync_sim/main.c) $(B)/obj/tested.a
 
 # The test world_year on real namespaces, for selftests/long/year.sh.
@@ -170,7 +171,7 @@ $(S)/bench/inject: | $(S)/bench/inject.bpf.o
 $(S)/bench/inject.bpf.o: BPF_CFLAGS += -Wno-unused-parameter
 
 TOOLS := $(addprefix $(S)/,handshakes liar frame offloads senders verifier year \
-	connections signed_tcp) $(LATER)
+	connections nsx_side signed_tcp) $(LATER)
 
 # ---- Fuzzers -------------------------------------------------------------------------------------
 

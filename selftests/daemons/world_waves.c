@@ -14,18 +14,14 @@
 #define PER_PROCESS _Thread_local
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
-#include "selftests/support/nsx_estate.h"
+#include "selftests/support/nsx_judge.h"
 #include "selftests/support/world/world.h"
-#include "common/base/addr.h"
-#include "import/nsx/evaluate.h"
-#include "import/nsx/spelling.h"
 
 #define text(...)	arena_printf(&arena, __VA_ARGS__)
 #define EACH_VM(one)	for (struct vm *one = vms; one < vms + VMS; one++)
 #define EACH_NIC(n, vm) for (int n = 0; n < nr_nics(vm); n++)
 
-#define VMS	  8
-#define STRANGER  200
+#define VMS	  JUDGED_VMS
 #define SPREAD_MS 1500
 #define STOP_MS	  7000 /* until all hosts count a VM as stopped */
 
@@ -98,166 +94,63 @@ static struct side side_of(int last, int nic)
 
 /* ---- NSX ------------------------------------------------------------------------------------- */
 
-static bool is_of_type(const json_t *object, const char *type)
+static uint32_t vms_that(bool (*holds)(const struct vm *vm))
 {
-	return streq(json_text(object, "resource_type"), type);
+	uint32_t mask = 0;
+
+	EACH_VM (vm)
+		if (holds(vm))
+			mask |= 1u << vm->number;
+	return mask;
 }
 
-/* Returns the VM that an object belongs to, or NULL. */
-static struct vm *vm_of(const json_t *object)
+static bool is_finished(const struct vm *vm)
 {
-	const char *id = json_text_or(object, "external_id", json_text(object, "owner_vm_id"));
-	const char *port = json_text(json_object_get(object, "attachment"), "id");
-
-	if (port)
-		return &vms[atoi(port + strlen("port")) - 1];
-	return id ? &vms[atoi(id + strlen("id")) - 1] : NULL;
+	return vm->is_finished;
 }
 
-/* Returns what NSX knows now. It lists a VM that has moved as stopped, until that is deleted. */
 static json_t *present_estate(void)
 {
-	json_t *objects = arena_take_json(&arena, json_array()), *object;
-	size_t i;
-
-	json_array_foreach (estate, i, object) {
-		const struct vm *vm = vm_of(object);
-		json_t *group = json_object_get(patched, json_text_or(object, "path", ""));
-		json_t *copy = arena_take_json(&arena, json_deep_copy(group ? group : object));
-
-		if (vm && (vm->is_finished || (has_moved(vm) && is_of_type(object, "SegmentPort"))))
-			continue;
-		if (vm && has_moved(vm)) {
-			json_object_del(copy, "ip_address_info");
-			json_object_del(copy, "guest_info");
-			json_object_set_new(copy, "power_state", json_string("VM_STOPPED"));
-		}
-		json_array_append(objects, copy);
-	}
-	return objects;
-}
-
-static bool is_imported_exactly(const json_t *objects)
-{
-	_cleanup_(firewall_free) struct firewall firewall = {};
-	_cleanup_json_ json_t *copy = json_deep_copy(objects);
-	_cleanup_free_ char *error = NULL, *policy = NULL;
-
-	read_nsx_json(&firewall, "estate", copy);
-	policy = write_policy(&firewall, &error);
-	list_for_each (diagnostic, &firewall.diagnostics)
-		if (diagnostic->rank < RANK_APPROXIMATE && !strstr(diagnostic->text, "DHCP"))
-			return false;
-	return policy;
-}
-
-/* The evaluator, with an end for each NIC and one for a stranger. */
-struct judge {
-	struct firewall firewall;
-	struct nsx_export export;
-	struct nsx_evaluator evaluator;
-	struct judged_end {
-		struct nsx_end nsx;
-		struct side side;
-		struct vm *vm;
-		int nic;
-	} ends[2 * VMS + 1];
-	size_t nr;
-};
-
-static void add_end(struct judge *judge, struct vm *vm, int nic, const struct nsx_vm *known)
-{
-	struct judged_end *end = &judge->ends[judge->nr];
-
-	*end = (struct judged_end){{.vm = known, .index = judge->nr++},
-				   side_of(vm ? vm->number : STRANGER, nic),
-				   vm,
-				   nic};
-	addr_parse(text("10.77.%d.%d", nic, end->side.ip4[3]), &end->nsx.address);
-}
-
-/* With `as_it_is`, a VM that has moved is a mere address. */
-static void judge_begin(struct judge *judge, bool as_it_is)
-{
-	read_nsx_json(&judge->firewall, "estate", as_it_is ? present_estate() : estate);
-	judge->export = nsx_export_of(&judge->firewall);
-	EACH_VM (vm) {
-		const struct nsx_vm *known =
-			hash_table_find_name(&judge->export.vms_by_id, text("id%d", vm->number));
-
-		vm->machine = vm->machine ? vm->machine : nsx_spell_name(&arena, known->name);
-		EACH_NIC (nic, vm)
-			add_end(judge, vm, nic, as_it_is && has_moved(vm) ? NULL : known);
-	}
-	add_end(judge, NULL, 0, NULL);
-	judge->evaluator = nsx_evaluator_of(&judge->export, judge->nr, time(NULL));
-}
-
-static void judge_free(struct judge *judge)
-{
-	firewall_free(&judge->firewall);
-}
-#define _cleanup_judge_ _cleanup_(judge_free)
-
-static enum nsx_truth verdict(struct judge *judge, size_t from, size_t to, uint16_t port,
-			      bool at_source)
-{
-	const struct nsx_flow flow = {&judge->ends[from].nsx, &judge->ends[to].nsx,
-				      .service = {.protocol = IPPROTO_TCP,
-						  .source_port = 40000,
-						  .destination_port = port}};
-
-	return nsx_passes_at(&judge->evaluator, &flow, at_source);
+	return estate_export(&arena, estate, patched, vms_that(has_moved), vms_that(is_finished));
 }
 
 /* ---- The checks ------------------------------------------------------------------------------ */
 
-static bool syn_passes(const struct judged_end *own, const struct judged_end *peer, bool to_vm,
+static bool syn_passes(const struct judged_end *end, const struct judged_end *other, bool to_vm,
 		       uint16_t port)
 {
+	const struct side own = side_of(end->vm, end->nic), peer = side_of(other->vm, other->nic);
 	const struct tcp_fields syn = new_syn(port);
-	struct frame frame = to_vm ? frame_ip(&peer->side, &own->side, false, IPPROTO_TCP)
-				   : frame_ip(&own->side, &peer->side, false, IPPROTO_TCP);
+	struct frame frame = to_vm ? frame_ip(&peer, &own, false, IPPROTO_TCP)
+				   : frame_ip(&own, &peer, false, IPPROTO_TCP);
 
 	frame_tcp(&frame, &syn);
 	frame_done(&frame);
 	/* A reject also redirects a frame, which is its answer. */
-	return device_verdict(own->vm->devices[own->nic], to_vm, &frame) == PASSES_ON;
+	return device_verdict(vms[end->vm - 1].devices[end->nic], to_vm, &frame) == PASSES_ON;
 }
 
-static void check_pair(struct judge *judge, size_t own, size_t peer, bool to_vm)
+static void check_connection(struct judge *judge, size_t from, size_t to, bool at_source)
 {
-	const struct judged_end *from, *to;
-	const char *action = "drops";
 	const uint16_t port = estate_ports[below(ARRAY_SIZE(estate_ports))];
-	const struct judged_end *end = &judge->ends[own], *other = &judge->ends[peer];
-	enum nsx_truth wanted = to_vm ? verdict(judge, peer, own, port, false)
-				      : verdict(judge, own, peer, port, true);
-	const bool passes = syn_passes(end, other, to_vm, port);
+	const struct judged_end *client = &judge->ends[from], *server = &judge->ends[to];
+	enum nsx_truth wanted = judge_verdict(judge, from, to, port, at_source);
+	const struct judged_end *own = at_source ? client : server;
+	const bool passes = at_source ? syn_passes(client, server, false, port)
+				      : syn_passes(server, client, true, port);
 
-	if (!has_moved(end->vm))
+	if (!has_moved(&vms[own->vm - 1]))
 		wanted = NSX_NO;
 	if (wanted == NSX_MAYBE)
 		return;
-	if (to_vm) {
-		from = other;
-		to = end;
-	} else {
-		from = end;
-		to = other;
-	}
-	if (passes)
-		action = "passes";
 	nr_verdicts[passes]++;
 	if (check_state.ok && passes != (wanted == NSX_YES)) {
-		dfwctl(text("trace --from 10.77.%d.%d --to 10.77.%d.%d tcp %u", from->nic,
-			    from->side.ip4[3], to->nic, to->side.ip4[3], port));
+		dfwctl(text("trace --from %s --to %s tcp %u", client->address, server->address,
+			    port));
 		or_show(false, "the trace");
 	}
-	expect(passes == (wanted == NSX_YES),
-	       "NIC %d of %s %s port %u from 10.77.%d.%d to 10.77.%d.%d", end->nic,
-	       end->vm->machine, action, port, from->nic, from->side.ip4[3], to->nic,
-	       to->side.ip4[3]);
+	expect(passes == (wanted == NSX_YES), "the vport of %s %s port %u from %s to %s",
+	       own->address, passes ? "passes" : "drops", port, client->address, server->address);
 }
 
 /* Checks the NICs of one guest, or of all for NULL. */
@@ -265,18 +158,18 @@ static void check_packets(const struct vm *only)
 {
 	_cleanup_judge_ struct judge judge = {};
 
-	judge_begin(&judge, false);
-	for (size_t own = 0; own < judge.nr; own++) {
-		const struct vm *vm = judge.ends[own].vm;
+	judge_begin(&judge, estate, 0);
+	for (size_t own = 0; judge.ends[own].vm != STRANGER; own++) {
+		const struct vm *vm = &vms[judge.ends[own].vm - 1];
 
-		if (!vm || !runs(vm) || (only && vm != only))
+		if (!runs(vm) || (only && vm != only))
 			continue;
 		on(vm->host);
 		for (size_t peer = 0; peer < judge.nr; peer++) {
-			if (judge.ends[peer].vm == vm)
+			if (judge.ends[peer].vm == vm->number)
 				continue;
-			check_pair(&judge, own, peer, true);
-			check_pair(&judge, own, peer, false);
+			check_connection(&judge, peer, own, false);
+			check_connection(&judge, own, peer, true);
 		}
 	}
 }
@@ -462,21 +355,12 @@ static void import_estate(void)
 /* Somebody changes a VM's tags and a section in NSX, and imports it again. */
 static bool import_again(struct vm *vm)
 {
-	json_t *before = estate, *object;
-	size_t i;
+	json_t *before = estate;
 
 	if (vm->is_finished)
 		return false;
-	estate = arena_take_json(&arena, json_deep_copy(before));
-	json_array_foreach (estate, i, object) {
-		_cleanup_json_ json_t *drawn = estate_vm((unsigned int)vm->number);
-
-		if (is_of_type(object, "VirtualMachine") && vm_of(object) == vm)
-			json_object_set(object, "tags", json_object_get(drawn, "tags"));
-		else if (streq(json_text(object, "id"), "s0") && one_in(2))
-			json_array_set_new(estate, i, estate_section(0));
-	}
-	if (!is_imported_exactly(estate) || !is_imported_exactly(present_estate())) {
+	estate = estate_changed(&arena, before, vm->number);
+	if (!estate_is_imported_exactly(estate) || !estate_is_imported_exactly(present_estate())) {
 		estate = before;
 		return false;
 	}
@@ -634,6 +518,15 @@ static bool nsx_has_vms(void)
 	return false;
 }
 
+static bool decide_alike(struct judge *one, struct judge *other, size_t own, size_t peer,
+			 uint16_t port)
+{
+	return judge_verdict(one, peer, own, port, false) ==
+		       judge_verdict(other, peer, own, port, false) &&
+	       judge_verdict(one, own, peer, port, true) ==
+		       judge_verdict(other, own, peer, port, true);
+}
+
 static bool update_nsx(struct vm *any UNUSED)
 {
 	_cleanup_judge_ struct judge before = {}, now = {};
@@ -644,21 +537,15 @@ static bool update_nsx(struct vm *any UNUSED)
 	write_export(h);
 	patch_nsx(h, "/infra");
 	patch_nsx(h, ESTATE_PROJECT);
-	judge_begin(&before, false);
-	judge_begin(&now, true);
+	judge_begin(&before, estate, 0);
+	judge_begin(&now, present_estate(), vms_that(has_moved));
 	for (size_t own = 0; own < now.nr; own++)
 		for (size_t peer = 0; now.ends[own].nsx.vm && peer < now.nr; peer++)
-			for (size_t i = 0; i < ARRAY_SIZE(estate_ports); i++) {
-				const uint16_t port = estate_ports[i];
-
-				expect(verdict(&now, peer, own, port, false) ==
-						       verdict(&before, peer, own, port, false) &&
-					       verdict(&now, own, peer, port, true) ==
-						       verdict(&before, own, peer, port, true),
-				       "NSX decides port %u between %s and 10.77.%d.%d anew", port,
-				       now.ends[own].vm->machine, now.ends[peer].nic,
-				       now.ends[peer].side.ip4[3]);
-			}
+			for (size_t i = 0; i < ARRAY_SIZE(estate_ports); i++)
+				expect(decide_alike(&before, &now, own, peer, estate_ports[i]),
+				       "NSX decides port %u between %s and %s anew",
+				       estate_ports[i], now.ends[own].address,
+				       now.ends[peer].address);
 	return true;
 }
 
@@ -692,6 +579,8 @@ static bool happens(const struct step *step, struct vm *vm)
 
 static void begin_site(pid_t followers[2])
 {
+	_cleanup_judge_ struct judge judge = {};
+
 	CHECK(say(make_cluster()));
 	for (int h = 0; h < HOSTS; h++) {
 		on(h);
@@ -710,11 +599,12 @@ static void begin_site(pid_t followers[2])
 	followers[1] = spawn_words("dfw-follow", text("proxmox folder=%s/pve node=n", host->folder),
 				   "/etc/dfw/follower.log");
 	patched = arena_take_json(&arena, json_object());
-	do
-		estate = arena_take_json(&arena, estate_draw(VMS, 8));
-	while (!is_imported_exactly(estate));
-	EACH_VM (vm)
+	estate = estate_draw_exact(&arena);
+	judge_begin(&judge, estate, 0);
+	EACH_VM (vm) {
 		vm->number = (int)(vm - vms) + 1;
+		vm->machine = judge_machine(&judge, &arena, vm->number);
+	}
 	import_estate();
 	check_all();
 }
