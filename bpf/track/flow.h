@@ -278,7 +278,7 @@ static __always_inline bool vport_adopts(const struct packet *p)
 	return state && p->now_ns < state->adopts_until_ns;
 }
 
-#define REPORTED_END_BYTES 65536 /* the ends of smaller flows could flood the ring of events */
+#define REPORTED_END_BYTES 65536 /* the ends of smaller half-open flows could flood the ring */
 
 /* Ends and deletes the locked flow of p->key, for a reason that the event names. */
 DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
@@ -293,7 +293,8 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 	/* No scan will find the flow any more, so the flow history needs its last count. */
 	if (event_heard(DFW_EVENT_FLOW_CLOSED) ||
 	    (reason != DFW_REASON_PASSED &&
-	     flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes >= REPORTED_END_BYTES))
+	     (!dfw_flow_is_half_open(flow) ||
+	      flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes >= REPORTED_END_BYTES)))
 		event_packet(p, DFW_EVENT_FLOW_CLOSED, reason, flow);
 	/* Write the tombstone before other CPUs can see that the flow is gone. */
 	if ((is_killed && p->flags & PACKET_SHARED) ||

@@ -714,10 +714,9 @@ static void test_gaps(void)
 
 		CHECK(datagram(&c, true, 8) && datagram(&c, false, 8));
 		CHECK(has_rows("--port 9202", "{'flows':1,'bytes':72}"));
-		for (int i = 0; i < 100; i++)
-			CHECK(datagram(&c, false, 972));
+		CHECK(datagram(&c, false, 972));
 		CHECK(does("flow kill --vport vm2 --port 9202"));
-		CHECK(has_rows("--port 9202", "{'flows':1,'bytes':100072}"));
+		CHECK(has_rows("--port 9202", "{'flows':1,'bytes':1072}"));
 	}
 	TEST("a flow log that was deleted or shortened begins later")
 	{
