@@ -4,6 +4,7 @@
 #include "common/base/log.h"
 #include "libdfw/model/vports/claims.h"
 #include "loader/learn/carrier.h"
+#include "loader/learn/denied_addresses.h"
 #include "loader/learn/holdings.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/standby.h"
@@ -347,6 +348,10 @@ static const char *find_ending(struct learn *learn, struct vport *vport,
 	if (vport->crowded_ns + FRESH_NS > kept->silent_ns &&
 	    is_within(vport->crowded_ns, 2 * FRESH_NS) && !is_within(kept->silent_ns, GIVEN_UP_NS))
 		return "its VM does not answer for it, and needs its room";
+	/* A VM must not get rid of a denial by keeping silent. */
+	if (!runs_without(vport, kept) &&
+	    denied_address_is_singled_out(learn->realised, vport, &kept->address))
+		return NULL;
 	if (has_long_lacked_carrier(vport))
 		return "its device has had no carrier for a minute";
 	if (lifetime && !is_within(kept->kept_ns, lifetime))

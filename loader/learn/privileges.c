@@ -3,6 +3,7 @@
 #include "common/base/addr.h"
 #include "common/base/sorted.h"
 #include "libdfw/model/policy/policy_members.h"
+#include "loader/learn/denied_addresses.h"
 #include "loader/learn/privileges.h"
 #include "loader/realise/owned_guests.h"
 #include "policy/address_list.h"
@@ -245,19 +246,6 @@ static bool rules_concern(const struct privileges *privileges, const struct rule
 	return false;
 }
 
-/* Returns the group of a list of run-time members, or NULL if the list is for another space. */
-static const struct group *group_of_list(const struct privileges *privileges,
-					 const struct member_group *list,
-					 const struct policy_vport *own)
-{
-	uint64_t space;
-	const struct group *group = policy_members_target(privileges->policy, list->name, &space);
-
-	if (group && (space == DFW_SPACE_ALL || vport_in_space(own, space)))
-		return group;
-	return NULL;
-}
-
 /* ---- One address ----------------------------------------------------------------------------- */
 
 /* Returns the management addresses and prefixes in the vport's spaces. The caller frees them. */
@@ -277,7 +265,8 @@ static struct prefix_list list_management(const struct privileges *privileges,
 				(struct group_prefix){.address = configured[i].address,
 						      .bits = configured[i].prefix_bits};
 	for (size_t i = 0; i < realised->members.nr_groups; i++)
-		if (group_of_list(privileges, &realised->members.groups[i], own) == management)
+		if (policy_members_group(privileges->policy, realised->members.groups[i].name,
+					 own) == management)
 			packed_for_each (member, &realised->members.groups[i].list)
 				*list_push(NULL, &list) = *member;
 	return list;
@@ -317,7 +306,8 @@ static struct prefix_list list_favoured(const struct privileges *privileges,
 	struct prefix_list favoured = {};
 
 	for (size_t i = 0; i < members->nr_groups; i++) {
-		const struct group *group = group_of_list(privileges, &members->groups[i], own);
+		const struct group *group =
+			policy_members_group(privileges->policy, members->groups[i].name, own);
 		_cleanup_prefixes_ struct prefix_list found = {};
 
 		if (!group || !privileges->groups[group->index].rules[false].nr)
@@ -343,7 +333,7 @@ static bool has_single_of_list(const struct privileges *privileges, const struct
 	return false;
 }
 
-/* Returns the greatest privilege of an address in the prefix, apart from PRIVILEGE_OF_PREFIX. */
+/* Returns the greatest privilege of an address in the prefix, whatever the VM's link has. */
 static enum privilege find_within(struct privileges *privileges, const struct policy_vport *own,
 				  const struct group_prefix *wanted)
 {
@@ -387,6 +377,8 @@ const char *privilege_text(enum privilege privilege)
 		return "a management address";
 	if (privilege == PRIVILEGE_OF_PREFIX)
 		return "an address to which a rule gives more than to the others of its link";
+	if (privilege == PRIVILEGE_OF_EVASION)
+		return "an address by which it would evade a denial of its present one";
 	return "an address that a rule names";
 }
 
@@ -470,6 +462,8 @@ enum privilege privileges_of_claim(struct privileges *privileges, const struct v
 	index_policy(privileges->of_operator);
 	if (is_in_privileged_prefix(privileges->of_operator, vport, vlan, address))
 		return PRIVILEGE_OF_PREFIX;
+	if (denied_address_is_evaded(privileges->realised, vport, address))
+		return PRIVILEGE_OF_EVASION;
 	return PRIVILEGE_NONE;
 }
 
@@ -530,7 +524,8 @@ struct dfw_addr_list privileges_list(struct privileges *privileges, const struct
 		if (has_room(&listing) && rules_concern(privileges, named->rules, &own))
 			note_address(&listing, &named->address);
 	for (size_t i = 0; i < members->nr_groups && has_room(&listing); i++) {
-		const struct group *group = group_of_list(privileges, &members->groups[i], &own);
+		const struct group *group =
+			policy_members_group(privileges->policy, members->groups[i].name, &own);
 
 		if (group &&
 		    rules_concern(privileges, &privileges->groups[group->index].rules[false], &own))

@@ -13,7 +13,13 @@
 #include "loader/learn/link_peers.h"
 #include "loader/realise/realised.h"
 
-enum privilege { PRIVILEGE_NONE, PRIVILEGE_OF_PREFIX, PRIVILEGE_OF_RULE, PRIVILEGE_OF_MANAGEMENT };
+enum privilege {
+	PRIVILEGE_NONE,
+	PRIVILEGE_OF_EVASION, /* see loader/learn/denied_addresses.h */
+	PRIVILEGE_OF_PREFIX,
+	PRIVILEGE_OF_RULE,
+	PRIVILEGE_OF_MANAGEMENT,
+};
 
 /* An index of the active policy, which is built when it is needed. */
 struct privileges;
@@ -26,8 +32,8 @@ void privileges_free(struct privileges *privileges);
  * anyway: within a prefix that it was given, or without guard-address. */
 enum privilege privileges_find(struct privileges *privileges, const struct vport *vport,
 			       const struct dfw_addr *address);
-/* Likewise for an address that the VM claims on this VLAN. Only here do prefixes count: they are
- * judged by the link as it is at that moment. */
+/* Likewise for an address that the VM claims on this VLAN. Only here do prefixes and evasions
+ * count: they are judged by the link and the VM's addresses at that moment. */
 enum privilege privileges_of_claim(struct privileges *privileges, const struct vport *vport,
 				   uint16_t vlan, const struct dfw_addr *address);
 /* Returns what the owner of a guest would gain by declaring the address or prefix for its vport.

@@ -546,6 +546,40 @@ static void test_block(void)
 	}
 }
 
+static void test_evasion(void)
+{
+	TEST("a VM gets no other address while a block or a denial singles out its own")
+	{
+		CHECK(applies_rules(RULES) && runs("block 10.77.0.4 --force=covered-vport"));
+		CHECK(!takes_briefly(cyd, 100) && runs("unblock 10.77.0.4"));
+		CHECK(applies_rules(RULES "drop from 10.77.0.4/30 service tcp 4\n"));
+		CHECK(!takes(cyd, 101));
+		live(CONFLICT_MS);
+		CHECK(shows("status", "VM cyd is refused 10.77.0.101*evade a denial*"
+				      "dfwctl vport set nic4 --ip +10.77.0.101"));
+		firsts[101] = NULL;
+	}
+	TEST("...not even after a long silence")
+	{
+		CHECK(applies_rules(RULES "drop from 10.77.0.4 service tcp 4\n"
+					  "profile default { learned-seconds 8 }"));
+		stations[CYD].is_silent = true;
+		live(15000);
+		stations[CYD].is_silent = false;
+		CHECK(!takes_briefly(cyd, 102));
+	}
+	TEST("...but it gets one that the denial covers, and any if that covers its subnet")
+	{
+		CHECK(applies_rules(RULES "drop from 10.77.0.4, 10.77.0.103 service tcp 4\n"));
+		CHECK(takes_briefly(cyd, 103));
+		CHECK(applies_rules(RULES "drop from 10.77.0.0/24 service tcp 4\n"));
+		CHECK(takes_briefly(cyd, 104) && applies_rules(RULES));
+		CHECK(does_on(cyd, "vport set nic4 --forget all"));
+		wakes(CYD);
+		live(CONFLICT_MS);
+	}
+}
+
 int main(void)
 {
 	world_sends_frame = note_frame;
@@ -556,6 +590,7 @@ int main(void)
 		check_owners();
 	}
 	test_refusals();
+	test_evasion();
 	test_leases();
 	test_running_vms();
 	test_carrier();

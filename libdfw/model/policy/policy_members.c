@@ -92,6 +92,17 @@ const struct group *policy_members_target(const struct policy *policy, const cha
 	return target;
 }
 
+const struct group *policy_members_group(const struct policy *policy, const char *name,
+					 const struct policy_vport *vport)
+{
+	uint64_t space;
+	const struct group *group = policy_members_target(policy, name, &space);
+
+	if (group && (space == DFW_SPACE_ALL || vport_in_space(vport, space)))
+		return group;
+	return NULL;
+}
+
 struct policy_member *policy_members(const struct group_members *members, const json_t *management,
 				     const struct policy *policy, size_t *nr)
 {

@@ -14,6 +14,9 @@
  * the network's address space, or else to DFW_SPACE_ALL. `policy` and `space` may be NULL. */
 const struct group *policy_members_target(const struct policy *policy, const char *name,
 					  uint64_t *space);
+/* Returns that group only if its list is for an address space of the vport. */
+const struct group *policy_members_group(const struct policy *policy, const char *name,
+					 const struct policy_vport *vport);
 
 /* Returns the address space of a valid "GROUP%NETWORK", or DFW_SPACE_ALL for a bare "GROUP". */
 uint64_t policy_members_space(const char *name);

@@ -1,0 +1,17 @@
+/* SPDX-License-Identifier: GPL-2.0 */
+#ifndef DFW_LOADER_LEARN_DENIED_ADDRESSES_H
+#define DFW_LOADER_LEARN_DENIED_ADDRESSES_H
+
+/* Finds the blocks and the operator's denials that single out an address of a VM as their source:
+ * they name that address, or a part of its subnet. The VM could leave them by taking another. */
+
+#include "loader/realise/realised.h"
+
+/* Whether a denial singles out this address of the vport. */
+bool denied_address_is_singled_out(const struct realised *realised, const struct vport *vport,
+				   const struct dfw_addr *address);
+/* Whether such a denial of one of the vport's addresses misses the address `next`. */
+bool denied_address_is_evaded(const struct realised *realised, const struct vport *vport,
+			      const struct dfw_addr *next);
+
+#endif
