@@ -99,8 +99,8 @@ report_agrees() {
 round() {
     local verdict wanted
     ROUND=$((ROUND + 1))
-    draw_policy >"$TMP/rules" && saying ctl policy apply "$TMP/rules" && probe_all &&
-        misdirect_all && report_agrees || return 1
+    draw_policy >"$TMP/rules" && saying ctl policy apply --force=void-denial "$TMP/rules" &&
+        probe_all && misdirect_all && report_agrees || return 1
     for verdict in {allow,drop}{,,,,}; do
         draw_match
         cat "$TMP/rules" - <<<"assert $verdict $MATCH" >"$TMP/asserted"

@@ -55,7 +55,7 @@ calls() {
 }
 clinic_up() {
     local name size tags i n=0
-    cluster_up a && many_taps "${HOST_SPACE[a]}" 1 40 && apply_on a --wait 60 <<'END' || return 1
+    cluster_up a && many_taps "${HOST_SPACE[a]}" 1 40 && cat >"$TMP/rules" <<'END' || return 1
 group wards { 10.100.0.102 }
 group devices { 10.100.0.103 }
 group admins { 10.100.0.104 }
@@ -80,6 +80,8 @@ END
     done <<<"$FLEET" >"$TMP/vports"
     MEMBERS[all]=$(seq 39)
     ctl_on a vport apply "$TMP/vports" >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
+    # Under this policy, dfw would refuse the tags that differ from its own only in case.
+    apply_on a --wait 60 <"$TMP/rules" || return 1
     # shellcheck disable=SC2086
     calls $CALLS all:dc:53 prometheus:all:9100
 }

@@ -146,7 +146,7 @@ without_nft() {
         DFWD=$TMP/bare dfwd_start && gets 2 &&
         holds 'any(.problems[]; .name == "guard" and (.text | test("redirects")))' status &&
         ln -s "$(command -v nft)" "$TMP/bin" &&
-        holds 'all(.problems[]; .name != "guard")' status && gets 0 &&
+        until_true 30 holds 'all(.problems[]; .name != "guard")' status && gets 0 &&
         in_host nft delete table inet r
 }
 it "without nft it passes, and status says so" without_nft

@@ -176,7 +176,7 @@ named() {
 }
 it "a vport that names the tunnel takes it over, and gives it back" named
 repaired() {
-    rm -r "$PINS"/host/* && { in_host tc qdisc del dev tun0 clsact 2>/dev/null || :; } &&
+    rm -rf "$PINS"/host/* && { in_host tc qdisc del dev tun0 clsact 2>/dev/null || :; } &&
         until_true 30 told 0 "tun0: the host's firewall was displaced" &&
         until_true 30 is_judged_by me
 }
@@ -189,11 +189,14 @@ it "an upgrade into new maps keeps the rules and the connections" upgraded
 it "the lockout check knows the vport" refuses 2 lockout ctl block 10.79.0.0/24
 
 no_table() { not in_host nft list table inet "dfw-$ID/$1" &>/dev/null; }
+# The boot script also blocks the guests, whose packets are among the probes.
+opens_guests() { printf 'delete table %s\n' {bridge,inet,arp}" dfw-$ID" | in_host nft -f -; }
 boots() {
     apply_with --confirm 1h <<<'default in drop' && closed "$PEER" 10.79.0.1 22 &&
         cp "$STATE/guard.nft" "$TMP/boot.nft" && quiet policy rollback &&
         quiet shutdown --detach && wait "$DFWD_PID" && opens "$PEER" 10.79.0.1 81 &&
-        in_host nft -f "$TMP/boot.nft" && agrees outcomes && talk out "$HOST" "$WIRE_IP" 22 &&
+        in_host nft -f "$TMP/boot.nft" && opens_guests && agrees outcomes &&
+        talk out "$HOST" "$WIRE_IP" 22 &&
         start && no_table boot && talks out && agrees outcomes
 }
 must "from a boot until dfwd starts, the last confirmed policy holds" boots

@@ -18,7 +18,8 @@ goes_back() {
         host_rise a && knows a "kept later" && runs a token revoke later
 }
 
-begin() { cluster_hosts a b c && host_rise a && runs a token add kept --role viewer; }
+# A restore knows the disk of a lone host by its vports.
+begin() { cluster_hosts a b c && host_rise a && vm_on a 1 && runs a token add kept --role viewer; }
 must "a lone host has a token" begin
 it "its restore brings no revoked token back, and loses no later one" goes_back ann
 new_disk() {

@@ -172,10 +172,12 @@ dead() {
 }
 it "without dfwd a renamed device stays enforced, and one in another namespace is gone" dead
 returns() {
-    link del tap1 && vm_plug 1 && pings "$WIRE" "${VM_IP[1]}" && is vm1 "open missing" &&
+    link del tap1 && vm_plug 1 && not pings "$WIRE" "${VM_IP[1]}" &&
+        in_host nft delete table bridge "dfw-$ID" && pings "$WIRE" "${VM_IP[1]}" &&
+        is vm1 "open missing" &&
         refuses 3 "vport vm1 is open" ctl status &&
         metric 'dfw_vport_open{vport="vm1",reason="missing"} 1' &&
         ip -n "$HOST" tuntap add vnet5 mode tap && link set vnet5 address fe:00:00:00:88:01 &&
         is late "open missing" && dfwd_start && is vm1 enforcing && is late enforcing
 }
-it "...and a new device is open until dfwd starts, by its name or by its MAC" returns
+it "...and without the guard, a new device is open until dfwd starts, by name or by MAC" returns

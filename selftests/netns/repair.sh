@@ -33,17 +33,21 @@ for space in "$WIRE" "${VM[1]}" "${VM[2]}"; do
 done
 seen() { ip netns exec "$1" nft list table ip seen | awk '/packets/ { printf "%s ", $6 }'; }
 more_seen() { read -r GOOD BAD <<<"$(seen "$1")" && ((GOOD > $2)); }
+# The guard blocks a device for a moment after its repair, so the datagrams may need to be repeated.
+arrives() {
+    ip netns exec "$1" bash -c "echo >/dev/udp/$3/7001; echo >/dev/udp/$3/7000"
+    more_seen "$2" "$4"
+}
 # sent FROM TO ADDRESS: the denied datagram goes first, so it is there when the allowed one is.
 sent() {
     local good bad
     read -r good bad <<<"$(seen "$2")"
-    ip netns exec "$1" bash -c "echo >/dev/udp/$3/7001; echo >/dev/udp/$3/7000"
-    until_true 20 more_seen "$2" "$good" || because "nothing arrives at $3" || return 1
+    until_true 20 arrives "$@" "$good" || because "nothing arrives at $3" || return 1
     BAD=$((BAD - bad))
 }
 stopped() { sent "$@" && { ((BAD == 0)) || because "a denied datagram arrives at $3"; }; }
 filtered() { stopped "$WIRE" "${VM[$1]}" "${VM_IP[$1]}" && stopped "${VM[$1]}" "$WIRE" "$WIRE_IP"; }
-open() { sent "$WIRE" "${VM[$1]}" "${VM_IP[$1]}" && ((BAD == 1)); }
+open() { sent "$WIRE" "${VM[$1]}" "${VM_IP[$1]}" && ((BAD > 0)); }
 told() { (($(grep -c "$1" "$LOG") > $2)); }
 # tells TEXT command...: dfwd logs the text after the command
 tells() {

@@ -44,8 +44,8 @@ later() {
 }
 it "it also sees flows that have ended" later
 kept() {
-    ctl backup "$TMP/backup" >/dev/null && says_no flows.db tar -tf "$TMP/backup" &&
+    ctl backup "$TMP/backup" >/dev/null && says flows.db tar -tf "$TMP/backup" &&
         dfwd_end TERM && ctl restore "$TMP/backup" >"$TMP/out" 2>&1 && [[ -s $STATE/flows.db ]] ||
         because "${FAIL_REASON:-$(cat "$TMP/out")}"
 }
-it "a backup leaves the flow log out, and a restore keeps it" kept
+it "a backup has the flow log, and a restore keeps it" kept
