@@ -10,6 +10,7 @@
 
 #include "common/base/clock.h"
 #include "libdfw/control/control.h"
+#include "libdfw/control/request.h"
 #include "loader/daemon.h"
 #include "common/base/file.h"
 #include "loader/guards/bridge_guard.h"
@@ -55,7 +56,7 @@ static const char usage_text[] =
 	"  -d, --debug           log more\n"
 	"      --check           check the configuration and exit\n"
 	"      --detach          end the enforcement of a dead dfwd of any version, and exit\n"
-	"      --guard           restore the guards of Open vSwitch for a dead dfwd, and exit\n"
+	"      --guard           keep the new devices of vports blocked until dfwd starts\n"
 	"      --ovs-broker      connect dfwd to an Open vSwitch that has a user of its own\n"
 	"  -V, --version\n"
 	"  -h, --help\n";
@@ -293,6 +294,31 @@ static int detach_instance(const struct instance *instance)
 	return r;
 }
 
+/* `dfwd --guard`: restores the guards that nftables cannot keep. They do not stop all frames of a
+ * macvtap or a port of Open vSwitch, so a process remains that blocks these. */
+static int guard_instance(struct dfwd *d)
+{
+	struct instance *instance = &d->instance;
+	const bool configured =
+		config_read(instance->config_path, instance->config_wanted, &instance->config) == 0;
+	const int restored = configured ? guard_once(instance) : -EINVAL;
+	_cleanup_close_ int lock = -1;
+	int r;
+
+	if (daemon_running(instance->name, DFWD) > 0 || !namespace_is_ours(instance->name))
+		return restored;
+	r = daemon_lock(instance->run_dir, "dfwd", instance->name, &lock);
+	come_first();
+	if (r == 0)
+		r = daemon_guard(d, configured);
+	if (r < 0)
+		return r;
+	early_block_end(&d->early_block);
+	if (guest_devices_any(&d->early_block.devices))
+		early_block_leave_process(&d->early_block, d->signals, &lock);
+	return restored;
+}
+
 static int run_watchdog(struct dfwd *d, const char *ticket)
 {
 	static struct watchdog watchdog;
@@ -347,13 +373,9 @@ int main(int argc, char **argv)
 	parsed_policy_use(run_dir_path(instance, PARSED_POLICY_FILE, parsed));
 	if (r == 0)
 		r = check_privileges();
-	if (r == 0 && arguments.guard) {
-		r = config_read(instance->config_path, instance->config_wanted, &instance->config);
-		if (r < 0 || guard_once(instance) < 0)
-			return EXIT_FAILURE;
-		return EXIT_SUCCESS;
-	}
-	if (r == 0)
+	if (r == 0 && arguments.guard)
+		r = guard_instance(&d);
+	else if (r == 0)
 		r = arguments.detach ? detach_instance(instance) : serve_instance(&d);
 	if (r < 0)
 		return EXIT_FAILURE;

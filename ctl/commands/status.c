@@ -166,8 +166,10 @@ static void guard_lines(struct table *table, const struct dfwd_status *dfwd)
 		else
 			table_line(table, "guard", COLOR_NONE, "%s %s", kind, guard->name);
 	}
-	list_for_each (gap, &dfwd->guard_gaps)
-		table_line(table, "guard gap", COLOR_YELLOW, "%s: %s", gap->key, gap->value);
+	if (dfwd->inexact_at_boot)
+		table_line(table, "guard gap", COLOR_YELLOW,
+			   "until dfwd has started, rule %s denies more than it says",
+			   dfwd->inexact_at_boot);
 	list_for_each (packets, &dfwd->guard_drops)
 		dropped += packets->value;
 	if (dfwd->guards.nr || dropped)

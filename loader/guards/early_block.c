@@ -158,7 +158,7 @@ void early_block_end(struct early_block *early_block)
 	early_block->stop = 0;
 }
 
-/* ---- After a failed start -------------------------------------------------------------------- */
+/* ---- While no dfwd runs ---------------------------------------------------------------------- */
 
 static bool asked_to_end(int signals)
 {
@@ -178,8 +178,8 @@ void early_block_stay(struct early_block *early_block, int signals)
 	}
 }
 
-/* After a failed start, a fallback process blocks new devices until this file is removed. It locks
- * the file while it blocks a device. */
+/* After a failed start or `dfwd --guard`, a fallback process blocks new devices until this file is
+ * removed. It locks the file while it blocks a device. */
 #define PID_FILE "guard.pid"
 
 static _Noreturn void stay_until_dismissed(struct early_block *early_block, int signals, int file)

@@ -8,7 +8,6 @@
 #include "ops/status/problems.h"
 #include "ops/status/proxmox_node.h"
 #include "common/base/clock.h"
-#include "loader/guards/guard_gaps.h"
 #include "loader/realise/look_alikes.h"
 #include "loader/serve/evadable_denials.h"
 #include "loader/serve/dfwd.h"
@@ -228,6 +227,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 {
 	const struct realised *realised = &d->realised;
 	const struct address_problems addresses = refusals_describe(&d->learn, arena);
+	const struct host_tables *host = &d->bridge_guard.host;
 	int r;
 
 	*status = (struct dfwd_status){
@@ -250,7 +250,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.feeds = feeds_status(d->instance.name, arena),
 		.steering = steering_status(&realised->steering, arena),
 		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
-		.guard_gaps = guard_gaps(&d->bridge_guard, arena),
+		.inexact_at_boot = host->rules && host->inexact_rule[0] ? host->inexact_rule : NULL,
 		.node_open = node_is_open(d, arena),
 		.br_netfilter = proxmox_left_br_netfilter() &&
 				follower_has_all_rules(d->instance.name, arena, PVE_FOLLOWER),

@@ -124,7 +124,7 @@
 	X(GUARD, "guard", false, \
 	  "correct the guard or its --trust: see dfwctl-guard(8)") \
 	X(GUARD_GAP, "guard-gap", false, \
-	  "start no VM while dfwd is stopped, and list operators' addresses in `management`") \
+	  "list operators' addresses in `management`") \
 	X(DISK_FULL, "disk-full", true, \
 	  "free up space in /var/lib/dfw, or mount it for writing; the host then catches up") \
 	X(NOT_SAVED, "not-saved", true, \

@@ -316,8 +316,12 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &dfwd->guards)
 		if (one->fault)
 			add_problem(about(at, one->name), PROBLEM_GUARD, "%s", one->fault);
-	list_for_each (one, &dfwd->guard_gaps)
-		add_problem(about(at, one->key), PROBLEM_GUARD_GAP, "%s", one->value);
+	if (dfwd->inexact_at_boot)
+		add_problem(
+			about(at, "boot"), PROBLEM_GUARD_GAP,
+			"until dfwd has started, the host's own vport denies more than its policy, "
+			"since nftables lacks the host names or the large group of rule %s",
+			dfwd->inexact_at_boot);
 	if (dfwd->node_open)
 		add_problem(at, PROBLEM_NODE_OPEN,
 			    "the firewall is enabled in Proxmox VE, but neither pve-firewall nor "

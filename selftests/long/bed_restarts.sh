@@ -62,6 +62,14 @@ for host in a b; do
         scenario "$unit is killed on host $host" crashes "$host" "$unit"
     done
 done
+stops_guarded() {
+    local file=/run/dfw/default/guard.pid
+    declares_outage a
+    saying on a systemctl stop dfwd && on a sh -c "kill -0 \$(cat $file)" &&
+        saying on a systemctl start dfw-guard-ovs && on a sh -c "kill -0 \$(cat $file)" &&
+        saying on a systemctl start dfwd && not on a test -e $file && all_work
+}
+scenario "while dfwd is stopped, a process blocks new devices" stops_guarded
 # The socket has this mode for a moment at each start. The follower calls once a second.
 socket_is_new() {
     local socket=/run/dfw/default/follow-socket/dfwd.sock

@@ -76,7 +76,7 @@ it "...also under another name" other_name
 guards_once() {
     nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard && silent_vm 3 && speaks 1
 }
-it "...and dfwd --guard, which is for Open vSwitch, changes neither" guards_once
+it "...and dfwd --guard changes neither" guards_once
 
 # ---- the device group of open devices ----
 

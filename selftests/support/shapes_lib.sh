@@ -410,8 +410,15 @@ also_ovs() {
     until_true 30 status_has '.guards[0].fault | test("does not answer")' || return 1
     without_dfwd vswitchd_anew && until_true 60 ovs_guards && filters && dfwd_end KILL &&
         ovs_forgets && not ovs_guards &&
-        nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &&
-        comes_again && start_slowly
+        guards_as_unit && comes_again && start_slowly
+}
+# `dfwd --guard`, with the capabilities that its unit leaves it
+guards_as_unit() {
+    local kept
+    kept=$(sed -n 's/^CapabilityBoundingSet=//p' "$ROOT/loader/dfw-guard-ovs.service.in" |
+        sed 's/ *CAP_/,+/g' | tr '[:upper:]' '[:lower:]')
+    saying nsenter --net="/run/netns/$HOST" setpriv --bounding-set "-all$kept" \
+        "$DFWD" -i "$ID" --guard
 }
 # A port that dfwd has seen stays blocked although the switch has lost its rules.
 vswitchd_anew() {
@@ -595,18 +602,24 @@ check_guard() {
 # The guard that needs no command, where nftables cannot give it.
 check_named() {
     third open && fix_neighbours && vport_add 3 && third filtered &&
-        until_true 30 status_has 'any(.problems[]; .name == "guard-gap")' &&
         until_true 30 grep -qs vm3 "$STATE/device-places.json" && until_true 30 "$1_guards" &&
         dfwd_end KILL && comes_again && "$1_forgets" && third open &&
-        nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard && comes_again &&
-        start_slowly && until_true 30 third filtered &&
+        guards_as_unit && comes_again && shut && start_slowly && until_true 30 third filtered &&
         h link del tap3 && card 3 && until_true 30 third filtered &&
+        did vport del vm3 && until_true 30 third open
+}
+
+# No rule of the kernel knows where this device will be.
+check_never_filtered() {
+    h link del tap3 && vport_add 3 && dfwd_end KILL && card 3 && fix_neighbours again &&
+        { [[ $PLUG == on_ovs ]] || third open; } && h link del tap3 && guards_as_unit && card 3 &&
+        fix_neighbours again && shut && filters && start_slowly && until_true 30 third filtered &&
         did vport del vm3 && until_true 30 third open
 }
 
 check_uplink() { did uplink add "$UPLINK" && filters; }
 
-check_opened() { did "${GUARD[0]}" open "${GUARD[2]}" && third open && names '[["tap3", false]]'; }
+check_opened() { did bridge open "${GUARD[@]:2}" && third open && names '[["tap3", false]]'; }
 
 # ---- the table -----------------------------------------------------------------------------------
 
@@ -615,7 +628,7 @@ tidy() {
     local space name
     for name in vm1 vm2 vm3; do ctl vport del "$name"; done
     ctl uplink del "$UPLINK" --force
-    ctl "${GUARD[0]}" open "${GUARD[2]}"
+    ctl bridge open "${GUARD[@]:2}"
     ovs_down
     ((${#HELPERS[@]} == 0)) || { kill "${HELPERS[@]}"; wait "${HELPERS[@]}"; }
     HELPERS=()
@@ -654,8 +667,10 @@ check_shape() {
         it "$title: allowed packets pass; denied and forged ones stop" check_verdicts
         it "$title: the status is true" check_status
     fi
-    [[ $(type -t "${name}_forgets") != function ]] ||
+    if [[ $(type -t "${name}_forgets") == function ]]; then
         it "$title: a VM that restarts without dfwd is blocked, also at boot" check_named "$name"
+        it "$title: so is one that has never run here" check_never_filtered
+    fi
     if [[ $guard == no ]]; then
         it "$title: a guard is refused" check_no_guard
     else
