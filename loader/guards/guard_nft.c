@@ -1,0 +1,187 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Loads the guards' tables into nftables, and notices when they are flushed. Also writes the boot
+ * script guard.nft, from which nft restores them before dfwd starts. */
+
+#include <linux/netfilter.h>
+
+#include "loader/kernel/nft.h"
+#include "common/base/log.h"
+#include "loader/guards/guard_parts.h"
+
+int delete_guard_table(const struct guard_table *table, const char *instance, const char *run_dir)
+{
+	char name[NAME_MAX], text[2 * NAME_MAX];
+
+	if (!nft_has_table(table->protocol, guard_table_name(table, instance, name)))
+		return 0;
+	snprintf(text, sizeof(text), "delete table %s %s\n", table->family, name);
+	return nft_run(run_dir, text, false);
+}
+
+static bool table_is_needed(const struct bridge_guard *guard, size_t i)
+{
+	switch (i) {
+	case HOST_TABLE:
+		return host_has_vport(guard->vports);
+	case HOST_IP4_TABLE:
+	case HOST_IP6_TABLE:
+	case HOST_INGRESS_TABLE:
+		/* These three tables only complement HOST_TABLE. HOST_INGRESS_TABLE lets denied
+		 * packets go on to DNAT, so it must not be loaded without HOST_TABLE, which drops
+		 * them afterwards. */
+		return host_has_vport(guard->vports) && guard->tables[HOST_TABLE].text;
+	case HOST_BOOT_TABLE:
+		return false;
+	default:
+		return guard_table_needed(&guard_tables[i], &guard->scan);
+	}
+}
+
+static void write_boot_script(FILE *file, const struct bridge_guard *guard)
+{
+	for (size_t i = 0; i < HOST_TABLE; i++)
+		if (guard_tables[i].kind != GUARD_OF_OVS && table_is_needed(guard, i))
+			guard_table_write(file, &guard_tables[i], guard->instance->name,
+					  &guard->scan, true);
+	if (guard->host.rules)
+		host_table_write(file, &guard_tables[HOST_BOOT_TABLE], &guard->host);
+}
+
+/* Returns the nft script for one table, or for NULL the boot script with all tables. */
+static char *guard_text(const struct bridge_guard *guard, const struct guard_table *only)
+{
+	char *text = NULL;
+	size_t bytes;
+	FILE *file = must_have(open_memstream(&text, &bytes));
+
+	fputs("# dfwd writes this: dfwctl(8), GUARDS.\n", file);
+	if (!only)
+		write_boot_script(file, guard);
+	else if (only->kind == GUARD_OF_HOST)
+		host_table_write(file, only, &guard->host);
+	else
+		guard_table_write(file, only, guard->instance->name, &guard->scan, false);
+	if (fclose(file) != 0)
+		out_of_memory();
+	return text;
+}
+
+/* Returns a hash of the table's sets in the kernel, or 0 if it has none or they cannot be read. */
+static uint64_t hash_guard_sets(const struct guard_table *table, const char *name)
+{
+	static const char *const sets[] = {"bridges", "inner", "trusted", "guests", "open"};
+	uint64_t hash = 1;
+
+	for (size_t i = 0; i < ARRAY_SIZE(sets); i++)
+		if (nft_hash_set(table->protocol, name, sets[i], &hash) < 0)
+			return 0;
+	return hash;
+}
+
+static int load_guard_table(struct bridge_guard *guard, size_t i, const char *text, bool quiet)
+{
+	const struct guard_table *table = &guard_tables[i];
+	const int r = nft_run(guard->instance->run_dir, text, quiet);
+	char name[NAME_MAX];
+
+	guard_table_name(table, guard->instance->name, name);
+	guard->tables[i].sets = hash_guard_sets(table, name);
+	/* The kernel itself removes a chain of the netdev family, together with its device. */
+	if (table->protocol != NFPROTO_NETDEV)
+		guard->tables[i].nr_rules = nft_count_rules(table->protocol, name);
+	return r;
+}
+
+int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
+{
+	const struct guard_table *table = &guard_tables[i];
+	const bool needed = table_is_needed(guard, i);
+	_cleanup_free_ char *text = needed ? guard_text(guard, table) : NULL;
+	int r = 0;
+
+	if (table->kind == GUARD_OF_OVS && switch_is_unknown(guard))
+		return 0;
+	if (!needed && !guard->tables[i].absent)
+		r = delete_guard_table(table, guard->instance->name, guard->instance->run_dir);
+	else if (needed && !streq(text, guard->tables[i].text))
+		r = load_guard_table(guard, i, text, quiet);
+	guard->tables[i].failed = r < 0;
+	guard->tables[i].absent = r == 0 && !needed;
+	free(guard->tables[i].text);
+	guard->tables[i].text = r == 0 ? TAKE_PTR(text) : NULL;
+	return r;
+}
+
+int update_bridge_table(struct bridge_guard *guard)
+{
+	int r = update_guard_table(guard, 0, !guard->scan.all_bridges);
+
+	if (r != -EIO || guard->scan.all_bridges)
+		return r;
+	guard->scan.all_bridges = true;
+	guard_scan_run(&guard->scan, guard->switches, guard->nr_switches);
+	r = update_guard_table(guard, 0, false);
+	guard->no_bridge_names = r == 0;
+	if (r == 0)
+		log_warning("this kernel's nftables does not know bridges by name "
+			    "(CONFIG_NFT_BRIDGE_META): a new port of any bridge waits for dfwd");
+	return r;
+}
+
+int write_boot_file(struct bridge_guard *guard)
+{
+	_cleanup_free_ char *text = NULL;
+	char path[PATH_MAX];
+	int r = 0;
+
+	/* Keep the existing file if the policy is not available, as in `dfwd --guard`. A new file
+	 * would lack the rules that protect the host itself. */
+	if (!guard->host.realised || host_lacks_policy(&guard->host))
+		return 0;
+	host_tables_refresh(&guard->host);
+	text = guard_text(guard, NULL);
+	if (guard->boot_text && strcmp(text, guard->boot_text) == 0)
+		return 0;
+	state_dir_path(guard->instance, "guard.nft", path);
+	if (!guard_scan_has_guards(&guard->scan) && !guard->host.rules)
+		unlink(path);
+	else
+		r = file_replace(path, text, strlen(text));
+	if (r < 0)
+		return fail_errno(r, "%s", path);
+	free(guard->boot_text);
+	guard->boot_text = TAKE_PTR(text);
+	return 0;
+}
+
+/* Whether the table has its rules and its sets' elements, and is not that of the boot script. */
+static bool table_is_intact(const struct guard_table *table, const char *name, int nr_loaded,
+			    uint64_t loaded_sets)
+{
+	const uint64_t sets = loaded_sets ? hash_guard_sets(table, name) : 0;
+	const int nr_rules = nft_count_rules(table->protocol, name);
+
+	if ((nr_rules >= 0 && nr_rules < MAX(nr_loaded, 1)) || (sets && sets != loaded_sets))
+		return false;
+	return table->kind == GUARD_OF_HOST ||
+	       nft_has_counter(table->protocol, name, GUARD_COMPLETE);
+}
+
+bool notice_flush(struct bridge_guard *guard)
+{
+	char name[NAME_MAX];
+	bool any = false;
+
+	for (size_t i = 0; i < GUARD_TABLES; i++) {
+		guard_table_name(&guard_tables[i], guard->instance->name, name);
+		if (!guard->tables[i].text ||
+		    table_is_intact(&guard_tables[i], name, guard->tables[i].nr_rules,
+				    guard->tables[i].sets))
+			continue;
+		log_warning("somebody has changed the guard's table %s %s: dfwd restores it",
+			    guard_tables[i].family, name);
+		free(TAKE_PTR(guard->tables[i].text));
+		any = true;
+	}
+	return any;
+}
