@@ -45,7 +45,7 @@
  *	shape       TEXT: a char array. LIST: an array, with its length in nr_MEMBER. SET: a list
  *	            for operators, but one value in memory. TAGS: keys with values.
  *	kind        its syntax; `text` is any short text. A kind has a type vport_KIND_storage
- *	            below, a parser kind_KIND in vport.c, and check_KIND() in ctl/cli/value.h.
+ *	            below, kind_KIND in vport_fields.c, and check_KIND() in ctl/cli/value.h.
  *	member      its name in struct vport_spec and in JSON
  *	visibility  the least privileged role that sees it: TENANT, VIEWER or OPERATOR
  *	wire        its number between hosts, which skip numbers that they do not know. Never reuse
