@@ -64,7 +64,7 @@ imports() {
         runs a policy apply --wait 60 --force site.dfw
 }
 imports_again() {
-    until "$NSX" change $RANDOM "$1" <estate.json >next.json; do :; done
+    until "$NSX" change "$RANDOM" "$1" <estate.json >next.json; do :; done
     mv next.json estate.json && "$NSX" export $MOVED $FINISHED <estate.json >export.json && imports
 }
 copies() {
@@ -120,7 +120,7 @@ can() {
 
 begin() {
     local vm INVITE=--operator
-    cluster_up a b c && runs_in_vsphere $STRANGER && "$NSX" draw $RANDOM >estate.json || return 1
+    cluster_up a b c && runs_in_vsphere $STRANGER && "$NSX" draw "$RANDOM" >estate.json || return 1
     for vm in {1..8}; do
         MACHINE[vm]=$("$NSX" machine "$vm" <estate.json) && runs_in_vsphere "$vm" || return 1
     done

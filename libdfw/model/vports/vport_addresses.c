@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Derives a vport's addresses, keeps those that it learns, and finds conflicts with other vports. */
+/* Derives a vport's addresses, keeps those that it learns, and finds its conflicts. */
 
 #include <dfw/mac.h>
 
