@@ -291,7 +291,7 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 	if (!p || !config || !flow)
 		return 0;
 	/* No scan will find the flow any more, so the flow history needs its last count. */
-	if (event_heard(DFW_EVENT_FLOW_CLOSED) ||
+	if (event_heard(DFW_EVENT_FLOW_CLOSED) || is_killed ||
 	    (reason != DFW_REASON_PASSED &&
 	     (!dfw_flow_is_half_open(flow) ||
 	      flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes >= REPORTED_END_BYTES)))
