@@ -24,7 +24,7 @@ must "a lone host has a token" begin
 it "its restore brings no revoked token back, and loses no later one" goes_back ann
 new_disk() {
     host_die a && rm -r "${HOST_STATE[a]}" && runs a restore "$TMP/saved" && host_rise a &&
-        knows a "ann kept" && runs a token revoke ann
+        knows a "ann kept" && runs a token revoke ann && runs a token resume kept
 }
 it "on a new disk it has the tokens of the backup" new_disk
 founds() { cluster_init a && knows a kept; }

@@ -48,6 +48,12 @@ sent() {
 stopped() { sent "$@" && { ((BAD == 0)) || because "a denied datagram arrives at $3"; }; }
 filtered() { stopped "$WIRE" "${VM[$1]}" "${VM_IP[$1]}" && stopped "${VM[$1]}" "$WIRE" "$WIRE_IP"; }
 open() { sent "$WIRE" "${VM[$1]}" "${VM_IP[$1]}" && ((BAD > 0)); }
+blocked() {
+    local before
+    read -r before _ <<<"$(seen "${VM[$1]}")"
+    arrives "$WIRE" "${VM[$1]}" "${VM_IP[$1]}" "$before"
+    nap 1 && not more_seen "${VM[$1]}" "$before"
+}
 told() { (($(grep -c "$1" "$LOG") > $2)); }
 # tells TEXT command...: dfwd logs the text after the command
 tells() {
@@ -139,11 +145,11 @@ try_vport() { vport_add "$1" || FAIL_REASON=; }
 second() {
     htc qdisc add dev tap2 clsact &&
         htc filter add dev tap2 egress prio 1 protocol all u32 match u32 0 0 flowid :1 &&
-        tells "tap2 is open" try_vport 2 && open 2 &&
+        tells "tap2 is open" try_vport 2 && until_true 10 blocked 2 &&
         tells "tap2 is repaired" htc filter del dev tap2 egress prio 1 && filtered 2 &&
         ctl vport del vm2 >/dev/null && htc qdisc del dev tap2 clsact
 }
-it "a filter that dfw cannot precede is reported" second
+it "a filter that dfw cannot precede is reported, and the guard blocks its device" second
 
 # ---- rate limits ---------------------------------------------------------------------------------
 
