@@ -36,6 +36,35 @@ static bool is_handed_over(const struct quarantine_job *job)
 	return job->here.nr > 0;
 }
 
+/* Refuses the request if a NIC is in a quarantine that the caller has not seen. */
+static int check_seen_reasons(const struct quarantine_job *job)
+{
+	const struct string_list *seen = job->arguments->base;
+
+	for (size_t i = 0; seen && i < job->vm.nics.nr; i++) {
+		const struct vm_nic *nic = &job->vm.nics.items[i];
+		const struct quarantine *present = quarantine_find(&job->next, nic);
+		const struct vport *vport = vports_find(&job->d->vports, nic->vport);
+		const char *reason;
+
+		if (!present)
+			continue;
+		reason = present->reason;
+		/* The caller has seen the tag, which may have no room for the reason. */
+		if (vport)
+			reason = quarantine_tag_reason(spec_quarantine_tag(vport->spec));
+		if (!string_list_has(seen, string_or(reason, "")))
+			return with_code(CODED(PRECONDITION,
+					       .detail = "the quarantine has changed meanwhile"),
+					 fail(-ECANCELED,
+					      "somebody has put %s into quarantine for another "
+					      "reason in the "
+					      "meantime; nothing was changed",
+					      nic->vm));
+	}
+	return 0;
+}
+
 /* Finds the NICs that the request means; there may be none. Returns 0 or fail(). */
 static int select_nics(struct quarantine_job *job)
 {
@@ -54,7 +83,7 @@ static int select_nics(struct quarantine_job *job)
 		if (!nic->host)
 			*list_push(job->arena, &job->here) = vports_find(&d->vports, nic->vport);
 	if (job->arguments->without_host)
-		return 0;
+		return check_seen_reasons(job);
 	if (job->vm.nics.nr && !job->here.nr)
 		return fail_with(CODED(NO_VPORT, .vport = name));
 	if (is_handed_over(job))
@@ -64,7 +93,7 @@ static int select_nics(struct quarantine_job *job)
 			     "vport %s is held here, as in a live migration: name its owner with "
 			     "--host, or try again",
 			     name));
-	return 0;
+	return check_seen_reasons(job);
 }
 
 static int fail_as_plain_host(const struct quarantine_job *job)

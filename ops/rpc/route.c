@@ -395,20 +395,21 @@ static int answer_at_owner(struct routing *call, const char *vport)
 	return answer_here(call);
 }
 
-/* Returns a vport of the VM with this name or id, or else the name itself. */
-static const char *vport_of_vm(const struct routing *call, const char *name)
+/* Returns a NIC of the VM with this name or id, or else one whose vport has the name. */
+static struct vm_nic nic_of_vm(const struct routing *call, const char *name)
 {
 	const bool only_nic = json_is_true(json_object_get(call->arguments, "nic"));
 	_cleanup_db_ struct db *db = NULL;
+	struct vm_nic nic = {.vport = name};
 	struct vm_selection vm;
 	struct vm_nics known;
 
 	store_open_vports(call->context->instance, &db);
 	known = store_nics_named(db, call->arena, name);
 	if (vm_select(call->arena, &known, name, only_nic, &vm) == 0 && vm.nics.nr)
-		name = vm.nics.items[0].vport;
+		nic = vm.nics.items[0];
 	failure_forget();
-	return name;
+	return nic;
 }
 
 /* If the error `r` comes from a copy that a migration has left or prepared here, asks the owner. */
@@ -427,15 +428,33 @@ static int answer_past_copy(struct routing *call, const char *vport, int r)
 	return answer_there(call, location.host);
 }
 
+/* A host of release 0.8 would refuse a request that has a base. */
+static int check_base_here(const struct routing *call)
+{
+	_cleanup_json_ json_t *answer = NULL;
+	struct routing trial = *call;
+
+	trial.arguments = arena_take_json(call->arena, must_have(json_copy(call->arguments)));
+	json_object_set_new(trial.arguments, "without_host", json_true());
+	json_object_set_new(trial.arguments, "dry_run", json_true());
+	json_object_del(call->arguments, "base");
+	return run_here(&trial, call->operation, &answer);
+}
+
 /* Adds the answer of a VM's host. If that gives none, this host decides for the cluster, and the
  * reply names the other as missing. */
 static int answer_for_vm(struct routing *call, const char *name)
 {
-	const char *vport = vport_of_vm(call, name);
-	int r = answer_at_owner(call, vport);
+	const struct vm_nic nic = nic_of_vm(call, name);
+	int r = 0;
 
+	if (nic.on_old_host && json_object_get(call->arguments, "base"))
+		r = check_base_here(call);
 	if (r < 0)
-		r = answer_past_copy(call, vport, r);
+		return r;
+	r = answer_at_owner(call, nic.vport);
+	if (r < 0)
+		r = answer_past_copy(call, nic.vport, r);
 	if (r != -EHOSTUNREACH || json_text(call->arguments, "if_match"))
 		return r;
 	json_object_set_new(call->arguments, "without_host", json_true());
@@ -473,7 +492,7 @@ static int collect_answers(struct routing *call)
 	if (vport && operation_argument(operation, "without_host"))
 		return answer_for_vm(call, vport);
 	if (vport && operation_argument(operation, "nic"))
-		vport = vport_of_vm(call, vport);
+		vport = nic_of_vm(call, vport).vport;
 	return answer_at_owner(call, vport);
 }
 

@@ -10,6 +10,9 @@
 #define VM_TARGET_FIELDS(F)                                                                   \
 	F(vport_target, target, TENANT, "", .embedded = true)                                 \
 	F(boolean, nic, TENANT, "only that vport; otherwise `name` may be a VM's name or id") \
+	F(optional_string_list, base, TENANT,                                                 \
+	  "change nothing if it is in quarantine for another reason than these; \"\": none",  \
+	  .omit_empty = true)                                                                 \
 	F(boolean, without_host, OPERATOR, "the VM's host does not answer, so this one decides")
 RECORD_DECLARE(vm_target, VM_TARGET_FIELDS);
 

@@ -207,6 +207,12 @@ stale_blocks() {
         stays_blocked 192.0.2.1 && shows " d" tbody && press Unblock && shows "No addresses"
 }
 it "a colleague's block is shortened or lifted only when it has been shown" stale_blocks
+stale_release() {
+    bob quarantine vm3 && view "vms?vm=vm3" && holds "the('button', 'Release')" && freezes &&
+        bob quarantine vm3 --comment miner && press Release && refused "for another reason" &&
+        shows miner .panel && press Release && shows "out of quarantine" .outcome
+}
+it "so is a quarantine to which a colleague has given another reason" stale_release
 names_monitored() {
     bob vport set vm1 --mode monitor && fill address 192.0.2.2 && shows vm1 .outcome
 }

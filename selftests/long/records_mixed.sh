@@ -151,6 +151,12 @@ based() {
         grep -q "in the meantime" "$TMP/out" && runs a vport set vm2 --tag -turn
 }
 it "it checks the base of such a change" based
+releases_based() {
+    runs a quarantine vm2 --comment miner &&
+        refuses 1,2 "in the meantime" ctl_on a unquarantine vm2 --base '' &&
+        runs a unquarantine vm2 --base miner && serves 2 7001
+}
+it "...and that of a release" releases_based
 leaves() { moves 1 a b && keeps 1 b 7001 prod; }
 must "a guest moves to the old host, whose follower keeps the operator's tag" leaves
 returns() { moves 1 b a && keeps 1 a 7001 lab && moves 2 b a && keeps 2 a 7001 lab; }

@@ -195,12 +195,18 @@ function modeButtons(vports) {
   );
 }
 
+const reasonOf = vport => vport.tags?.[QUARANTINE]?.match(/^yes: (.*)/)?.[1];
+
 function quarantine(vport, nics) {
   const name = vmName(vport);
   // The tags are those of the host's last report, but each host knows the cluster's quarantines.
   const decided = vport.isAway && may('status') && hostStatus().result?.quarantines;
   const isClosed = nic =>
     decided ? decided.some(one => one.vm_id === vmId(nic)) : QUARANTINE in (nic.tags ?? {});
+  const reasons = decided
+    ? decided.filter(one => one.vm_id === vmId(vport)).map(one => one.reason)
+    : nics.map(reasonOf);
+  const base = reasons.map(reason => reason ?? '');
   const run = (operation, text, values) => async () => {
     const {missing} = await call(operation, {name: vmId(vport), ...values});
     typed.reason = '';
@@ -219,7 +225,7 @@ function quarantine(vport, nics) {
         action(
           '',
           'Release',
-          run('unquarantine', `${name} is out of quarantine.`),
+          run('unquarantine', `${name} is out of quarantine.`, {base}),
           !may('unquarantine'),
         ),
       !nics.every(isClosed) &&
@@ -372,7 +378,7 @@ const vmPanel = name =>
       facts({
         'NIC of': vmName(vport) !== name && vmName(vport),
         State: badge(vport.state),
-        Reason: vport.tags?.[QUARANTINE]?.match(/^yes: (.*)/)?.[1],
+        Reason: reasonOf(vport),
         Problem: vport.open ?? vport.held_why ?? vport.conflict_text,
         'VM id': vport.vm_id,
         Host: vport.host,

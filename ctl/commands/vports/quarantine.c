@@ -39,7 +39,12 @@ RESULT_PRINTER(quarantine, print_quarantine);
 	 .completion = COMPLETE_VPORT}
 
 static const struct option_spec quarantine_options[] = {LOCKOUT_OPTION, REASON_OPTION, NIC_OPTION};
-static const struct option_spec unquarantine_options[] = {LOCKOUT_OPTION, NIC_OPTION};
+static const struct option_spec unquarantine_options[] = {
+	LOCKOUT_OPTION,
+	NIC_OPTION,
+	TEXT_OPTION("--base", "REASON", "change nothing if its reason is another by now; '': none",
+		    .repeats = true),
+};
 
 const struct command quarantine_command = {
 	.name = "quarantine",
