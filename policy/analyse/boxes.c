@@ -756,27 +756,27 @@ static bool rows_alike(struct arena *arena, const struct compiled_ruleset *const
 	return true;
 }
 
-bool boxes_alike(const struct regions *regions, const struct compiled_ruleset *first,
-		 const struct compiled_ruleset *second, const struct box_locals *locals)
+bool boxes_alike(struct arena *arena, const struct regions *regions,
+		 const struct compiled_ruleset *first, const struct compiled_ruleset *second,
+		 const struct box_locals *locals)
 {
 	const struct compiled_ruleset *const pair[2] = {first, second};
-	_cleanup_arena_ struct arena arena = {};
 	bool has_names = false;
 
 	if (first->header.nr_rules != second->header.nr_rules)
 		return false;
 	for (uint32_t i = 0; i <= first->header.nr_rules; i++) {
-		if (!rules_alike(&arena, &regions->timeline, &first->rules[i], &second->rules[i]))
+		if (!rules_alike(arena, &regions->timeline, &first->rules[i], &second->rules[i]))
 			return false;
 		has_names |= first->rules[i].flags & DFW_RULE_NAMES;
 	}
 	for (int i = 0; i < BOX_PROTOCOLS; i++)
-		if (!rows_alike(&arena, pair, &regions->services[i], DFW_DIM_L4) ||
-		    !rows_alike(&arena, pair, &regions->sources[i], DFW_DIM_SOURCE_PORT))
+		if (!rows_alike(arena, pair, &regions->services[i], DFW_DIM_L4) ||
+		    !rows_alike(arena, pair, &regions->sources[i], DFW_DIM_SOURCE_PORT))
 			return false;
-	if (has_names && !rows_alike(&arena, pair, &regions->names, DFW_DIM_REMOTE))
+	if (has_names && !rows_alike(arena, pair, &regions->names, DFW_DIM_REMOTE))
 		return false;
-	return rows_alike(&arena, pair, &regions->every_address, DFW_DIM_REMOTE) &&
-	       rows_alike(&arena, pair, locals->classes, local_dimension(locals)) &&
-	       rows_alike(&arena, pair, &regions->fields, DFW_DIM_FIELDS);
+	return rows_alike(arena, pair, &regions->every_address, DFW_DIM_REMOTE) &&
+	       rows_alike(arena, pair, locals->classes, local_dimension(locals)) &&
+	       rows_alike(arena, pair, &regions->fields, DFW_DIM_FIELDS);
 }

@@ -122,8 +122,9 @@ void boxes_free(struct boxes *boxes);
 
 /* Whether two rule sets have rules with the same outcomes that match the same packets, one by one.
  * They then decide every packet alike. This takes far less time than boxes_init(). */
-bool boxes_alike(const struct regions *regions, const struct compiled_ruleset *first,
-		 const struct compiled_ruleset *second, const struct box_locals *locals);
+bool boxes_alike(struct arena *arena, const struct regions *regions,
+		 const struct compiled_ruleset *first, const struct compiled_ruleset *second,
+		 const struct box_locals *locals);
 
 /* Returns the row of a joint class, or REGION_NONE if the packets being analysed cannot have it. */
 uint32_t box_row_of(const struct box_classes *classes, uint32_t class);

@@ -64,14 +64,13 @@ static uint32_t part_of_class(const struct class_partition *partition, uint32_t 
 	return partition ? partition->part_of[class] : 0;
 }
 
-static struct class_grouping *make_grouping(const struct class_index *index,
+static struct class_grouping *make_grouping(struct arena *scratch, const struct class_index *index,
 					    const struct class_partition *const *partitions)
 {
-	_cleanup_arena_ struct arena scratch = {};
 	struct class_grouping *grouping = arena_new(index->arena, struct class_grouping, 1);
 	const size_t key_bytes = (index->nr_slots + 1) * sizeof(uint64_t), nr = index->traits.nr;
-	uint64_t *key = arena_alloc(&scratch, key_bytes);
-	uint32_t *last = arena_new(&scratch, uint32_t, nr);
+	uint64_t *key = arena_alloc(scratch, key_bytes);
+	uint32_t *last = arena_new(scratch, uint32_t, nr);
 	struct hash_table known = {};
 
 	grouping->group_of = arena_new(index->arena, uint32_t, nr);
@@ -83,7 +82,7 @@ static struct class_grouping *make_grouping(const struct class_index *index,
 		for (size_t slot = 0; slot < index->nr_slots; slot++)
 			key[1 + slot] =
 				part_of_class(partitions[slot], class_of_item(index, item, slot));
-		if (hash_table_number(&scratch, &known, key, key_bytes, &group))
+		if (hash_table_number(scratch, &known, key, key_bytes, &group))
 			*list_push(index->arena, &grouping->first) = item;
 		else
 			grouping->next[last[group]] = item;
@@ -94,7 +93,7 @@ static struct class_grouping *make_grouping(const struct class_index *index,
 	return grouping;
 }
 
-static const struct class_grouping *find_grouping(struct class_index *index,
+static const struct class_grouping *find_grouping(struct arena *scratch, struct class_index *index,
 						  const struct class_partition *const *partitions)
 {
 	const size_t bytes = index->nr_slots * sizeof(*partitions);
@@ -104,7 +103,7 @@ static const struct class_grouping *find_grouping(struct class_index *index,
 		return known;
 	return hash_table_add(index->arena, &index->groupings,
 			      arena_copy(index->arena, partitions, bytes), bytes,
-			      make_grouping(index, partitions));
+			      make_grouping(scratch, index, partitions));
 }
 
 /* ---- Exceptions ------------------------------------------------------------------------------ */
@@ -192,7 +191,7 @@ struct class_split class_index_split(struct arena *arena, struct class_index *in
 		add_listed_items(arena, index, slot, &listing, &listed);
 	}
 	numbers_normalise(&listed);
-	split.grouping = find_grouping(index, partitions);
+	split.grouping = find_grouping(arena, index, partitions);
 	split.representatives = arena_new(arena, uint32_t, split.grouping->first.nr);
 	for (size_t group = 0; group < split.grouping->first.nr; group++)
 		split.representatives[group] = choose_representative(

@@ -197,7 +197,7 @@ static void compare_locals(struct differ *differ, const struct pair *pair,
 	struct diff_boxes *found = &differ->found;
 
 	differ->out->cut |= differ->regions.timeline.cut;
-	if (boxes_alike(&differ->regions, before, after, locals))
+	if (boxes_alike(&differ->pair_arena, &differ->regions, before, after, locals))
 		return;
 	if (diff_sets_are_full(&differ->sets)) {
 		differ->out->cut = true;
