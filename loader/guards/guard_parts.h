@@ -59,10 +59,13 @@ int write_boot_file(struct bridge_guard *guard);
 /* Forgets the tables that another program has flushed. Returns whether there is one. */
 bool notice_flush(struct bridge_guard *guard);
 
-/* ---- guard_reports.c ------------------------------------------------------------------------- */
+/* ---- guard_counters.c ------------------------------------------------------------------------ */
 
 /* Writes the guards' drop counters to a file, since dfw-export may not read nftables. */
 void publish_drops(struct bridge_guard *guard);
+
+/* ---- guard_reports.c ------------------------------------------------------------------------- */
+
 struct guard_status describe_guard(const struct bridge_guard *guard, struct arena *arena,
 				   const char *key);
 

@@ -6,7 +6,6 @@
 #include "libdfw/model/errors.h"
 #include "common/base/addr.h"
 #include "policy/followed.h"
-#include "policy/language/model.h"
 #include "libdfw/model/vports/vport_parts.h"
 
 /* ---- All of its addresses -------------------------------------------------------------------- */
@@ -181,16 +180,6 @@ bool spec_learns_by_default(const struct vport_spec *spec)
 {
 	return !spec->nr_ips && !spec->predates_learning && !spec_is_host(spec) &&
 	       !tags_get(spec->tags, spec->nr_tags, FOLLOW_OFFER_TAG);
-}
-
-bool spec_learns(const struct vport_spec *spec, const struct policy *policy)
-{
-	const struct policy_vport vport = vport_of_spec(spec);
-	struct dfw_profile profile;
-
-	if (!policy || spec_is_host(spec) || profile_of_vport(policy, &vport, &profile) < 0)
-		return false;
-	return profile.flags & DFW_PROFILE_LEARN;
 }
 
 /* They fit, since given and learned addresses share one limit. */

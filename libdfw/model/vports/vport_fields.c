@@ -13,16 +13,6 @@
 
 /* ---- Kinds of values ------------------------------------------------------------------------- */
 
-bool is_printable_text(const char *text, size_t size)
-{
-	if (!text || strlen(text) >= size)
-		return false;
-	for (; *text; text++)
-		if ((unsigned char)*text < ' ' || *text == 127)
-			return false;
-	return true;
-}
-
 /* Reads any short text, which may be empty. */
 static int read_short_text(const json_t *json, void *cell)
 {
@@ -55,7 +45,8 @@ static int read_device(const json_t *json, void *cell)
 	return 0;
 }
 
-int read_spec_profile(const json_t *json, void *cell)
+/* Reads a profile's name, or "" for the default. Only the policy knows whether it exists. */
+static int read_spec_profile(const json_t *json, void *cell)
 {
 	const char *profile = json_string_value(json);
 
@@ -683,4 +674,11 @@ int spec_from_json(const json_t *json, struct vport_spec **spec)
 		strcpy(read->pattern, pattern);
 	*spec = TAKE_PTR(read);
 	return 0;
+}
+
+int spec_set_profile(struct vport_spec *spec, const char *profile)
+{
+	_cleanup_json_ json_t *json = json_string(profile);
+
+	return read_spec_profile(json, spec->profile);
 }

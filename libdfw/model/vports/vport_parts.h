@@ -11,15 +11,10 @@
 /* Returns a spec with the defaults, but without a uuid. */
 struct vport_spec *spec_alloc(void);
 
-/* ---- vport_fields.c -------------------------------------------------------------------------- */
+/* ---- vport_tags.c ---------------------------------------------------------------------------- */
 
 /* Whether the text fits `size` bytes with its NUL, and has no control character. */
 bool is_printable_text(const char *text, size_t size);
-/* Reads a profile's name, or "" for the default. Only the policy knows whether it exists. */
-int read_spec_profile(const json_t *json, void *cell);
-
-/* ---- vport_tags.c ---------------------------------------------------------------------------- */
-
 /* Removes all tags. */
 void free_tags(struct vport_spec *spec);
 /* Appends a copy of a tag that is known to be valid. */

@@ -128,3 +128,13 @@ int spec_tag_host(struct vport_spec *spec, const char *value)
 	remove_tag(spec, POLICY_HOST);
 	return spec_add_tag(spec, POLICY_HOST, value);
 }
+
+bool is_printable_text(const char *text, size_t size)
+{
+	if (!text || strlen(text) >= size)
+		return false;
+	for (; *text; text++)
+		if ((unsigned char)*text < ' ' || *text == 127)
+			return false;
+	return true;
+}
