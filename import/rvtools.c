@@ -12,19 +12,32 @@
 static const char *const address_columns[] = {"Primary IP Address", "IPv4 Address", "IPv6 Address",
 					      "IP Address"};
 
+/* Returns the column's header as the sheet spells it, in any case, or NULL. */
+static const char *header_of(json_t *cells, const char *column)
+{
+	const char *header;
+	json_t *cell;
+
+	json_object_foreach (cells, header, cell)
+		if (strcasecmp(header, column) == 0 && json_is_string(cell))
+			return header;
+	return NULL;
+}
+
 bool rvtools_is_sheet(const struct table_rows *rows)
 {
-	return rows->nr && json_text(rows->items[0].cells, NAME_COLUMN) &&
-	       json_text(rows->items[0].cells, "Powerstate");
+	return rows->nr && header_of(rows->items[0].cells, NAME_COLUMN) &&
+	       header_of(rows->items[0].cells, "Powerstate");
 }
 
 /* Excel translates the word when it saves the sheet as CSV. */
-static bool is_true(const json_t *cells, const char *column)
+static bool is_true(json_t *cells, const char *column)
 {
 	static const char *const words[] = {"true", "wahr", "vrai", "verdadero", "vero", "waar"};
+	const char *header = header_of(cells, column);
 
-	for (size_t i = 0; i < ARRAY_SIZE(words); i++)
-		if (strcasecmp(json_text_or(cells, column, ""), words[i]) == 0)
+	for (size_t i = 0; header && i < ARRAY_SIZE(words); i++)
+		if (strcasecmp(json_text(cells, header), words[i]) == 0)
 			return true;
 	return false;
 }
@@ -52,26 +65,29 @@ static void tidy_addresses(struct arena *arena, json_t *cells, const char *colum
 
 void rvtools_prepare(struct arena *arena, struct table_rows *rows, struct asset_columns *columns)
 {
-	const bool chooses_addresses = !columns->ips.nr;
+	json_t *first = rows->items[0].cells;
+	const char *names = header_of(first, NAME_COLUMN), *macs = header_of(first, MAC_COLUMN);
+	struct string_list addresses = {};
 	size_t nr_kept = 0;
 
-	columns->name = string_or(columns->name, NAME_COLUMN);
-	for (size_t i = 0; chooses_addresses && i < ARRAY_SIZE(address_columns); i++)
-		if (json_text(rows->items[0].cells, address_columns[i]))
-			*list_push(arena, &columns->ips) = address_columns[i];
-	if (!columns->macs.nr && json_text(rows->items[0].cells, MAC_COLUMN))
-		*list_push(arena, &columns->macs) = MAC_COLUMN;
+	for (size_t i = 0; i < ARRAY_SIZE(address_columns); i++)
+		if (header_of(first, address_columns[i]))
+			*list_push(arena, &addresses) = header_of(first, address_columns[i]);
+	columns->name = string_or(columns->name, names);
+	if (!columns->ips.nr)
+		columns->ips = addresses;
+	if (!columns->macs.nr && macs)
+		*list_push(arena, &columns->macs) = macs;
 	list_for_each (row, rows) {
-		const char *name = json_text_or(row->cells, NAME_COLUMN, "");
+		const char *name = json_text_or(row->cells, names, "");
 
 		if (is_true(row->cells, "Template") || is_true(row->cells, "SRM Placeholder"))
 			continue;
 		if (name[0])
-			json_object_set_new(row->cells, NAME_COLUMN,
+			json_object_set_new(row->cells, names,
 					    json_string(nsx_spell_name(arena, name)));
-		for (size_t i = 0; i < ARRAY_SIZE(address_columns); i++)
-			if (json_text(row->cells, address_columns[i]))
-				tidy_addresses(arena, row->cells, address_columns[i]);
+		list_for_each (header, &addresses)
+			tidy_addresses(arena, row->cells, *header);
 		rows->items[nr_kept++] = *row;
 	}
 	rows->nr = nr_kept;

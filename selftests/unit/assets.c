@@ -80,6 +80,10 @@ static const struct {
 	 "Web 1;poweredOn;False;p;10.0.0.1;fe80::1, fd00::1\nWeb 1;poweredOn;False;p;10.1.0.1;\n"
 	 "gold;poweredOff;True;t;;\nold;poweredOff;False;p;unknown;",
 	 "tag:folder=Folder", "2:Web_1 folder=p 10.0.0.1 fd00::1 10.1.0.1 5:old folder=p"},
+	{"its headers may have any case",
+	 "vm,POWERSTATE,template,ipv4 address\nWeb "
+	 "1,poweredOn,False,10.0.0.1\ngold,poweredOff,True,",
+	 "", "2:Web_1 10.0.0.1"},
 	{"tabs separate cells", "name\tapp\tenv\na\t\tx", "", "2:a -app env=x"},
 	{"addresses, networks and whole tags have their columns",
 	 "name,IP,network,tags\na,'10.0.0.5/24, FD00::1/64 10.0.0.5',acme,'x=1,y=2'", "",
