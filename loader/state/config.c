@@ -71,6 +71,16 @@ static void cut_blanks(char *text)
 		text[--length] = '\0';
 }
 
+static void cut_comment(char *text)
+{
+	for (char *at = text; *at; at++)
+		if (isblank((unsigned char)at[0]) && at[1] == '#') {
+			*at = '\0';
+			break;
+		}
+	cut_blanks(text);
+}
+
 /* ---- Values ---------------------------------------------------------------------------------- */
 
 struct number_setting {
@@ -244,7 +254,7 @@ static const char *const section_settings[] = {
 static const struct setting *find_setting(const struct config_reader *reader, const char *key)
 {
 	for (size_t i = 0; i < ARRAY_SIZE(settings); i++)
-		if (settings[i].section == reader->section && strcmp(settings[i].key, key) == 0)
+		if (settings[i].section == reader->section && strcasecmp(settings[i].key, key) == 0)
 			return &settings[i];
 	return NULL;
 }
@@ -272,6 +282,8 @@ static int read_setting(struct config_reader *reader, char *line)
 	if (!setting)
 		return config_error(reader, line, "there is no setting \"%s\" in %s", line,
 				    section_settings[reader->section]);
+	if (!streq(setting->key, "tag"))
+		cut_comment(value);
 	bit = 1U << (setting - settings);
 	if (!setting->repeats && (reader->given & bit))
 		return config_error(reader, line, "%s is given already", line);

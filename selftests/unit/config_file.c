@@ -89,6 +89,7 @@ static void test_values(void)
 		CHECK(config.clsact && config.rate_limits == RATE_LIMITS_OFF);
 		CHECK(has_json(config.management, "[\"10.0.0.0/8\",\"::1\"]"));
 		CHECK(reads("\xef\xbb\xbf# a\r[daemon]\rhook = clsact\r") && config.clsact);
+		CHECK(reads("[daemon]\nHook = clsact  # for 6.1\n") && config.clsact);
 		CHECK(reads("[daemon]\nhook = auto\nrate-limits = on\n"));
 		CHECK(!config.clsact && config.rate_limits == RATE_LIMITS_ON);
 	}
