@@ -187,8 +187,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(string_map, not_steered, VIEWER, "by vport: why `mirror` and `inspect` fail there",      \
 	  .omit_empty = true)                                                                      \
-	F(string, inexact_at_boot, VIEWER, "a rule that denies more until dfwd has started",       \
-	  .omit_empty = true)                                                                      \
+	F(optional_string, inexact_at_boot, VIEWER,                                                \
+	  "a rule that denies more until dfwd has started", .omit_empty = true)                    \
 	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)                \
 	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",     \
 	  .omit_empty = true)                                                                      \
