@@ -16,6 +16,7 @@
 #include "ops/rpc/stream.h"
 #include "ops/policy/revisions.h"
 #include "policy/compile/membership.h"
+#include "policy/followed.h"
 
 static json_t *encode_rate(const void *value)
 {
@@ -42,6 +43,37 @@ OPTIONAL_DEFINE(flow_rate_limit);
 ENUM_DEFINE(dfw_on_change, [DFW_ON_CHANGE_REVALIDATE] = "revalidate", [DFW_ON_CHANGE_KEEP] = "keep",
 	    [DFW_ON_CHANGE_KILL] = "kill");
 OPTIONAL_DEFINE(dfw_on_change);
+
+static json_t *encode_sparsely(const void *value)
+{
+	const struct active_rule_list *rules = value;
+	json_t *array = must_have(json_array());
+
+	list_for_each (rule, rules)
+		json_array_append_new(array, value_encode_request(&type_active_rule, rule));
+	return array;
+}
+
+static const char *decode_sparse(const json_t *json, struct arena *arena, void *value)
+{
+	if (record_decode(active_rule_list, json, arena, value) < 0)
+		return "must be a list of rules";
+	return NULL;
+}
+
+static void detach_sparse(struct arena *arena, void *value)
+{
+	value_copy(&type_active_rule_list, arena, value, value);
+}
+
+const struct value_type type_sparse_rules = {
+	.kind = TYPE_SCALAR,
+	.size = sizeof(struct active_rule_list),
+	.json_types = IS_ARRAY,
+	.encode = encode_sparsely,
+	.decode = decode_sparse,
+	.detach = detach_sparse,
+};
 
 RECORD_DEFINE(rules_arguments, RULES_ARGUMENTS_FIELDS);
 RECORD_DEFINE(vport_rule_details, VPORT_RULE_DETAILS_FIELDS);
@@ -273,15 +305,43 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 			   &section);
 }
 
-/* Adds the section with the hits of deleted vports, and those from before a reboot. */
-static void add_stored_hits(const char *instance, struct arena *arena,
-			    struct rule_section_list *result)
+/* Adds the section with the hits of deleted vports, and those from before a reboot. Another host
+ * knows the age of the rules that have neither hits nor vports here. */
+static void add_stored_hits(const struct rule_reading *reading, const struct rule_sums *sums)
 {
 	_cleanup_db_ struct db *db = NULL;
-	struct stored_hits_list saved;
+	struct stored_hits_list saved, *told;
 
-	if (state_db_read(instance, &db) == 0 && saved_hits_read(db, arena, &saved) == 0)
-		list_push(arena, result)->stored = saved;
+	if (state_db_read(reading->context->instance, &db) < 0 ||
+	    saved_hits_read(db, reading->arena, &saved) < 0)
+		return;
+	told = &list_push(reading->arena, reading->result)->stored;
+	list_for_each (hits, &saved) {
+		hits->now = (struct hit_counts){};
+		if (!reading->context->remote || hits->gone.packets ||
+		    hash_table_find(&sums->by_id[hits->direction], &hits->id, sizeof(hits->id)))
+			*list_push(reading->arena, told) = *hits;
+	}
+}
+
+/* Whether each host has the rule in its own policy. */
+static bool is_shared_rule(const struct policy *policy, uint32_t id)
+{
+	struct policy_rule rule;
+
+	return policy && policy_find_rule(policy, id, &rule) && !file_is_followed(rule.file);
+}
+
+/* Formatting a rule is slow, so it is done once for a sum, and by the asker if that can. */
+static void add_sums(const struct rule_reading *reading, bool is_of_all_vports)
+{
+	struct rule_section *section = list_push(reading->arena, reading->result);
+
+	list_for_each (sum, &reading->sums->list) {
+		if (!is_of_all_vports || !is_shared_rule(reading->policy, (*sum)->id))
+			add_rule_text(reading->arena, reading->policy, *sum);
+		*list_push(reading->arena, &section->rules) = **sum;
+	}
 }
 
 /* Reads the rules of this host's vports. Other hosts ask for their sum, which is much smaller. */
@@ -312,17 +372,10 @@ static int read_host_rules(const struct dfw_context *context, struct arena *aren
 	    saved_members_read(reading.db, &reading.added) == 0)
 		reading.members = policy_members(&reading.added, NULL, policy, &reading.nr_members);
 	r = each_asked_vport(&lenient, arguments->vport, read_rules_of_vport, &reading);
-	if (arguments->sum) {
-		struct rule_section *section = list_push(arena, result);
-
-		/* Formatting a rule is slow, so it is done once for a sum, not for each vport. */
-		list_for_each (sum, &sums.list) {
-			add_rule_text(arena, policy, *sum);
-			*list_push(arena, &section->rules) = **sum;
-		}
-	}
+	if (arguments->sum)
+		add_sums(&reading, !arguments->vport);
 	if (!arguments->vport && !arguments->brief)
-		add_stored_hits(context->instance, arena, result);
+		add_stored_hits(&reading, &sums);
 	return r;
 }
 OPERATION_RUNS(host_rules, read_host_rules);
@@ -330,9 +383,8 @@ OPERATION_RUNS(host_rules, read_host_rules);
 /* ---- All hosts ------------------------------------------------------------------------------- */
 
 /* Starts the sums with the policy's rules, so that they have its order, and lack no rule. */
-static void sum_policy(struct rule_sums *sums, const char *instance)
+static void sum_policy(struct rule_sums *sums, const struct policy *policy)
 {
-	_cleanup_policy_ struct policy *policy = policy_enforced(instance, 0);
 	struct policy_rule rule;
 
 	for (size_t i = 0; policy && policy_nth_rule(policy, i, &rule); i++) {
@@ -399,6 +451,7 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 		.sum = true,
 		.only_hits = arguments->only_hits,
 	};
+	_cleanup_policy_ struct policy *policy = NULL;
 	struct rule_sums sums = {.arena = arena};
 	struct host_rules_answers answers;
 	int r = operation_gather(host_rules, context, arena, &request, &answers);
@@ -406,7 +459,8 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 	if (r < 0)
 		return r;
 	if (!arguments->vport)
-		sum_policy(&sums, context->instance);
+		policy = policy_enforced(context->instance, 0);
+	sum_policy(&sums, policy);
 	list_for_each (answer, &answers)
 		list_for_each (section, answer->result)
 			list_for_each (rule, &section->rules)
@@ -416,6 +470,8 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 			list_for_each (stored, &section->stored)
 				sum_stored(&sums, stored);
 	list_for_each (sum, &sums.list) {
+		if (!(*sum)->text)
+			add_rule_text(arena, policy, *sum);
 		if (arguments->only_hits)
 			(*sum)->vports = (struct optional_i64){};
 		if (!arguments->unused_ms.set || is_unused_for(*sum, arguments->unused_ms.value))

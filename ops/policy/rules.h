@@ -71,11 +71,14 @@ RECORD_DECLARE(active_rule, ACTIVE_RULE_FIELDS);
 	F(boolean, only_hits, VIEWER, "with sum: the counts of vports are not needed")
 RECORD_DECLARE(host_rules_arguments, HOST_RULES_ARGUMENTS_FIELDS);
 
+/* Its JSON leaves out the empty fields, since a host may have 100,000 rules to report. */
+TYPE_DECLARE(sparse_rules, struct active_rule_list);
+
 /* A host's answer has such a section for each vport, or one for their sum. */
-#define RULE_SECTION_FIELDS(F)                                                      \
-	F(optional_string, vport, VIEWER, "name of the vport", .omit_empty = true)  \
-	F(active_rule_list, rules, VIEWER, "the rules, in the order of evaluation") \
-	F(stored_hits_list, stored, VIEWER,                                         \
+#define RULE_SECTION_FIELDS(F)                                                     \
+	F(optional_string, vport, VIEWER, "name of the vport", .omit_empty = true) \
+	F(sparse_rules, rules, VIEWER, "the rules, in the order of evaluation")    \
+	F(stored_hits_list, stored, VIEWER,                                        \
 	  "in a last section: the hits that the kernel no longer has", .omit_empty = true)
 RECORD_DECLARE(rule_section, RULE_SECTION_FIELDS);
 

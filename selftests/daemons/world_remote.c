@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the commands that reach other hosts of a cluster. Only h0 is an operator's host. */
+#include "common/encoding/record.h"
 #include "selftests/daemons/dfwd_cluster.h"
 #include "selftests/daemons/dfwd_ctl.h"
 
@@ -249,6 +250,24 @@ static void test_moves(void)
 	}
 }
 
+static void test_many_rules(void)
+{
+	TEST("`rules` sums the hits of a host that has 30,000 of them")
+	{
+		_cleanup_arena_ struct arena arena = {};
+		struct string_list lines = {};
+
+		for (int port = 1; port <= 15000; port++)
+			*list_push(&arena, &lines) = arena_printf(
+				&arena, "allow applied-to vport vm2 service udp %d", port);
+		on(0);
+		CHECK(writes(POLICY_FILE, strings_joined(&arena, &lines, "\n")));
+		CHECK(does("policy apply --wait 60 " ANYWAY " " POLICY_FILE));
+		CHECK(shows("rules", "- 1 allow service udp 1 applied-to vport vm2"));
+		CHECK(does("policy rollback --wait 60 --force=lost-denial"));
+	}
+}
+
 static void test_members(void)
 {
 	TEST("`cluster status` tells which host does not answer")
@@ -282,6 +301,7 @@ int main(void)
 	test_assertions();
 	test_questions();
 	test_moves();
+	test_many_rules();
 	test_members();
 	return cluster_end();
 }
