@@ -215,6 +215,17 @@ void row_maps_close(struct row_maps *maps)
 	cleanup_close(&maps->chunks);
 }
 
+/* A rule set has two maps, and two revisions may hold them. That takes a quarter of the limit. */
+#define LIMIT_PER_OPEN_RULESET 16
+#define OPEN_RULESETS_MAX      4096
+
+void row_maps_release(struct row_maps *maps, size_t number)
+{
+	if (number >= OPEN_RULESETS_MAX ||
+	    number >= (size_t)getdtablesize() / LIMIT_PER_OPEN_RULESET)
+		row_maps_close(maps);
+}
+
 /* Queues `map` for insertion into the outer map. The batch takes ownership of that descriptor, so
  * *kept gets a duplicate for the caller. */
 static int add_kept(struct outer_batch *batch, const struct outer_map *outer, uint32_t index,

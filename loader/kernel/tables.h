@@ -40,9 +40,9 @@ struct row_maps {
 
 void row_maps_close(struct row_maps *maps);
 
-/* The maps of so many of a compile's rule sets stay open, since before Linux 6.8 opening one waits
- * for a grace period. Those of the largest hosts would exceed a process's limit on open files. */
-#define OPEN_RULESETS 4096
+/* Closes the maps of a compile's rule set with this number, if the limit on open files has no room
+ * for them. The others stay open, since before Linux 6.8 opening one waits for a grace period. */
+void row_maps_release(struct row_maps *maps, size_t number);
 
 /* Returns 1 if the kernel's rule set at `index` equals `ruleset` and uses `tables`, 0 if not. */
 int ruleset_equal(const struct object *object, uint32_t index,

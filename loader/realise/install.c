@@ -189,8 +189,7 @@ static int install_rulesets(struct revision *revision, bool share)
 		revision->maps[i] = (struct row_maps){-1, -1};
 	for (size_t i = 0; i < compiled->nr_rulesets && r == 0; i++) {
 		r = install_ruleset(revision, &current, share, i);
-		if (i >= OPEN_RULESETS)
-			row_maps_close(&revision->maps[i]);
+		row_maps_release(&revision->maps[i], i);
 	}
 	if (r == 0 && revision->renewed)
 		return object_grace_period(revision->realised->object);
@@ -223,8 +222,7 @@ static int install_added_rulesets(struct realised *realised, size_t first, struc
 	for (size_t i = first; i < live->compiled->nr_rulesets && r == 0; i++) {
 		r = install_new_ruleset(realised, &live->compiled->rulesets[i], live->tables, use,
 					&batch, &live->rulesets[i], &live->maps[i]);
-		if (i >= OPEN_RULESETS)
-			row_maps_close(&live->maps[i]);
+		row_maps_release(&live->maps[i], i);
 	}
 	if (r < 0)
 		return r;

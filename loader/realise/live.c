@@ -168,8 +168,7 @@ static int write_rows(struct live *live, const struct object *object,
 		r = row_maps_open(object, live->rulesets[change->ruleset], maps);
 		if (r == 0)
 			r = row_write(maps, &live->compiled->rulesets[change->ruleset], change);
-		if (change->ruleset >= OPEN_RULESETS)
-			row_maps_close(maps);
+		row_maps_release(maps, change->ruleset);
 	}
 	return r;
 }
