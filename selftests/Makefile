@@ -50,9 +50,10 @@ HOST := $(call sources,selftests/support/native_bpf)
 
 # ---- Unit tests ----------------------------------------------------------------------------------
 
-# NAME.c in one of these folders becomes the program build/selftests/unit/NAME. The first word of
-# its name decides on what it runs.
-TEST_SOURCES := $(call sources,selftests/unit selftests/datapath selftests/daemons)
+# NAME.c in a feature's folder becomes the program build/selftests/unit/NAME. The first word of its
+# name decides on what it runs.
+NO_FEATURES := $(foreach name,bench conformance data fuzz support,selftests/$(name)/%)
+TEST_SOURCES := $(filter-out $(NO_FEATURES),$(wildcard selftests/*/*.c))
 NAMES := $(basename $(notdir $(TEST_SOURCES)))
 source_of = $(filter $(foreach name,$(notdir $(1)),%/$(name).c),$(TEST_SOURCES))
 tests = $(addprefix $(S)/unit/,$(filter $(1),$(NAMES)))
@@ -137,18 +138,18 @@ $(WORLD_TESTS) $(FAST_WORLDS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS
 
 # ---- The tests' tools ----------------------------------------------------------------------------
 
-# These play a stranger and a stolen host for selftests/long/strangers.sh.
+# These play a stranger and a stolen host for selftests/cluster/strangers.sh.
 $(S)/handshakes $(S)/liar: $(S)/%: $(B)/obj/selftests/support/attackers/%.o $(B)/obj/tested.a
 # For other kernels in qemu: without sanitizers, which slow an emulated machine.
 $(S)/frame $(S)/offloads $(S)/senders $(S)/signed_tcp: $(S)/%: $(B)/obj/selftests/support/qemu/%.o
 $(S)/verifier: $(call obj,selftests/datapath/bpf_verifier_stats.c)
-$(S)/connections: $(call obj,selftests/long/connections.c)
-$(S)/nsx_side: $(call obj,selftests/long/nsx_side.c) $(B)/obj/tested.a
+$(S)/connections: $(call obj,selftests/support/connections.c)
+$(S)/nsx_side: $(call obj,selftests/support/nsx_side.c) $(B)/obj/tested.a
 $(B)/sim: $(call obj,selftests/support/sync_sim/main.c) $(B)/obj/tested.a
 
-# The test world_year on real namespaces, for selftests/long/year.sh.
-$(S)/year: $(call obj,selftests/daemons/world_year.c selftests/long/year_ground.c) $(B)/libdfw.a \
-		| $(S)/kernel.so
+# The test world_year on real namespaces, for selftests/cluster/year.sh.
+$(S)/year: $(call obj,selftests/cluster/world_year.c selftests/support/year_ground.c) \
+		$(B)/libdfw.a | $(S)/kernel.so
 
 # A stand-in for the next release: this tree with a higher layout version for its maps.
 LATER := $(addprefix $(S)/later/,dfwd dfwsyncd dfwctl)

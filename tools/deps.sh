@@ -16,8 +16,8 @@
 # demo    run `make demo`
 # guest   boot another kernel in QEMU
 # check   run `make check`
-# test    run any test of selftests/netns/
-# long    run those of selftests/long/, too
+# test    run any script of `make check`
+# long    run those of `make check-long`, too
 # lint    check the sources
 set -euo pipefail
 

@@ -1,6 +1,7 @@
 # SPDX-License-Identifier: GPL-2.0
 """Prints, as JSON, the rows of an evacuation while the daemons and the follower of each host share
-a twentieth of a processor. The guests do not wait for them. long/evacuation.sh judges the rows."""
+a twentieth of a processor. The guests do not wait for them. migration/evacuation.sh judges the
+rows."""
 import json
 import os
 import signal

@@ -2,7 +2,8 @@
 """The row of a Kubernetes node on which one of 1,000 NetworkPolicies changes.
 
 dfwd, dfw-follow and dfw-cni are real. Only their processor time counts, so the bench itself answers
-the list and watch requests. selftests/long/kubernetes.sh does the same in a real cluster."""
+the list and watch requests. selftests/kubernetes/kubernetes_pods.sh does the same in a real
+cluster."""
 import http.server
 import json
 import os

@@ -8,9 +8,9 @@
 #include <inttypes.h>
 
 #include "common/base/addr.h"
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/classifier/classifier.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "selftests/support/classifier/rulegen.h"
 #include "common/base/util.h"
 #include "policy/language/model.h"

@@ -13,10 +13,10 @@
 
 #include <linux/pkt_cls.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/datapath/kernel_datapath.h"
 #include "loader/kernel/maps.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "selftests/support/classifier/random.h"
 #include "selftests/support/native_bpf/frames.h"
 #include "selftests/support/native_bpf/table_census.h"

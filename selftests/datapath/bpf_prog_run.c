@@ -26,11 +26,11 @@
 #include <dfw/reason.h>
 #include <dfw/ruleset.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "common/base/clock.h"
 #include "bpf/dfw_xdp.skel.h"
 #include "selftests/datapath/kernel_datapath.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "selftests/support/native_bpf/spoilers.h"
 
 enum { VPORT_VM, VPORT_TIGHT, VPORT_UNREADY, VPORT_FLOODED, NR_VPORTS };
@@ -1351,8 +1351,9 @@ int main(int argc, char **argv)
 	flip(1000);
 	test_dns_guard();
 	test_server_names();
-	/* BPF_PROG_RUN cannot request offloads. netns/offload.sh does that on a tap, and
-	 * netns/steering.sh has the devices of an inspector. world_learn has pending addresses. */
+	/* BPF_PROG_RUN cannot request offloads. datapath/offload.sh does that on a tap, and
+	 * steering/steering.sh has the devices of an inspector. world_learn has pending
+	 * addresses. */
 	TEST("every reason that a frame can cause was seen by its name")
 	{
 		for (size_t i = 0; i < DFW_REASON_COUNT; i++)

@@ -13,7 +13,7 @@
 #include <bpf/bpf.h>
 #include <bpf/libbpf.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "common/base/file.h"
 #include "selftests/support/kernel_sim/kernel.h"
 #include "common/base/util.h"

@@ -3,9 +3,9 @@
 #include <dfw/midstream.h>
 #include <dfw/port_probe.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "common/base/util.h"
 #include "policy/language/model.h"
 #include "policy/language/words.h"

@@ -4,10 +4,10 @@
  * switch of a profile is meant to allow, hairpins, and retransmissions after lost acknowledgements.
  * Each case also shows that the same packets drop with the switch in its other position.
  */
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_active.h"
+#include "selftests/support/policy_active.h"
 
 #define VM_MAC	  {2, 0, 0, 0, 0, 2}
 #define PEER_MAC  {2, 0, 0, 0, 0, 1}

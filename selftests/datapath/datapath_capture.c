@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests what the datapath copies into a capture. libpcap is the twin of its filter. */
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/talks.h"
 #include "bpf/capture.h"
 #include "selftests/support/classifier/random.h"

@@ -4,7 +4,7 @@
 #include <dfw/exchange.h>
 #include <dfw/tombstone.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "common/base/util.h"
 #include "selftests/support/native_bpf/talks.h"
 

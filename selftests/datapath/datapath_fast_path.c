@@ -7,10 +7,10 @@
  *
  * Usage: datapath_fast_path [SEED]
  */
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "selftests/support/classifier/random.h"
 #include "common/base/util.h"
 

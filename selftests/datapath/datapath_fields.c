@@ -5,7 +5,7 @@
  */
 #include <dfw/merge.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/talks.h"
 #include "common/base/util.h"
 

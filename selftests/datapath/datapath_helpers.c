@@ -5,7 +5,7 @@
  */
 #include <arpa/inet.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/talks.h"
 #include "selftests/support/native_bpf/helpers_twin.h"

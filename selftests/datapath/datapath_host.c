@@ -3,10 +3,10 @@
  * Runs the datapath in user space, under the sanitizers. Compares its parts with simple twins, and
  * the classifier with the compiler's own lookup on random policies. Usage: datapath_host [SEED]
  */
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/spoilers.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "selftests/support/classifier/random.h"
 #include "policy/analyse/lookup.h"
 

@@ -8,7 +8,7 @@
 #include "common/base/util.h"
 #include "policy/address_list.h"
 #include "selftests/support/classifier/random.h"
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 
 #define GROUPS 3
 

@@ -9,10 +9,10 @@
  */
 #include <dirent.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 
 enum { VPORT_GUARDED, VPORT_OPEN, NR_VPORTS };
 

@@ -3,10 +3,10 @@
  * Tests rules and profiles on protocols other than plain TCP and UDP, in user space: stateless
  * rules and their ICMP errors, multicast membership, UDP without a checksum, SCTP.
  */
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_active.h"
+#include "selftests/support/policy_active.h"
 
 #define VM_MAC {0x02, 0, 0, 0, 0, 0x02}
 #define GW_MAC {0x02, 0, 0, 0, 0, 0x01}

@@ -11,7 +11,7 @@
 #include "common/base/util.h"
 #include "selftests/support/classifier/random.h"
 #include "selftests/support/native_bpf/talks.h"
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 
 enum { CLIENT, SERVER };
 

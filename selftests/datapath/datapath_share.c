@@ -7,7 +7,7 @@
 
 #include <dfw/merge.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 
 #define ISS 4294967000U /* wraps soon */
 #define IRS 77U

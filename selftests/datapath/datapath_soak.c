@@ -16,10 +16,10 @@
  */
 #include <inttypes.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 
 static const struct side vm = {{0x02, 0, 0, 0, 0, 0x02}, {10, 0, 0, 2}, {0xfd, 0, [15] = 2}};
 static const struct side peer = {{0x02, 0, 0, 0, 0, 0x01}, {10, 1, 0, 1}, {0xfd, 1, [15] = 1}};

@@ -1,10 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Tests what a vport's table of flows promises under floods, at its limits, without memory, and
  * when another CPU interrupts a packet. Usage: datapath_table [SEED] */
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/host_datapath.h"
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_files.h"
+#include "selftests/support/policy_files.h"
 #include "selftests/support/classifier/random.h"
 #include "common/base/util.h"
 

@@ -9,7 +9,7 @@
 #include <dfw/exchange.h>
 
 #include "selftests/support/native_bpf/talks.h"
-#include "selftests/unit/walks.h"
+#include "selftests/support/walks.h"
 
 #define STEPS	  1500
 #define MAX_TALKS 12

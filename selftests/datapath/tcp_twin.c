@@ -13,7 +13,7 @@
  */
 #include <inttypes.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "bpf/parse/context.h"
 #include "bpf/track/tcp.h"
 #include "selftests/support/classifier/random.h"

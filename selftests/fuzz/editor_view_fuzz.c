@@ -9,7 +9,7 @@
 
 #include "server/access/scope.h"
 #include "selftests/fuzz/budget.h"
-#include "selftests/unit/bundles.h"
+#include "selftests/cluster/bundles.h"
 
 #define BEFORE	"group b-db { tag t=b }"
 #define OWN	"; group a-old { 10.0.0.1 }; "

@@ -11,8 +11,8 @@
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
 #include "selftests/fuzz/budget.h"
-#include "selftests/daemons/dfwd_host.h"
-#include "selftests/unit/bundles.h"
+#include "selftests/support/dfwd_host.h"
+#include "selftests/cluster/bundles.h"
 
 #define OTHER "zq7x" /* a part of each name of the other tenant */
 

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 
 #include "libdfw/model/policy/bundle.h"
-#include "selftests/unit/bundles.h"
+#include "selftests/cluster/bundles.h"
 #include "server/routes.h"
 
 #define INPUT_BYTES 16384

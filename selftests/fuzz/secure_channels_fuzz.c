@@ -7,8 +7,8 @@
  * Invariants: no message is delivered without a session, no message exceeds its limit, and a host
  * that is not revoked can still make a session afterwards.
  */
-#include "selftests/unit/secure_peer.h"
-#include "selftests/unit/secure_world.h"
+#include "selftests/cluster/secure_peer.h"
+#include "selftests/cluster/secure_world.h"
 
 #define NEWCOMER 23
 

@@ -628,15 +628,15 @@ no_ping() {
 
 # listen SPACE PORT: a server that accepts, echoes and stays
 listen() {
-    background "listen-$1-$2" exec ip netns exec "$1" /usr/bin/python3 "$HERE/netns/peer.py" echo \
-        "$2"
+    background "listen-$1-$2" exec ip netns exec "$1" /usr/bin/python3 "$HERE/support/peer.py" \
+        echo "$2"
     until_true 30 grep -q ready "$TMP/listen-$1-$2" || because "no server on $1:$2"
 }
 
 # A TCP connection that lives: `talk NAME SPACE ADDRESS PORT [FIRST_DSCP LATER_DSCP]` begins it,
 # `talks NAME` says a round trip passed since.
 talk() {
-    background "talk-$1" exec ip netns exec "$2" /usr/bin/python3 "$HERE/netns/peer.py" talk \
+    background "talk-$1" exec ip netns exec "$2" /usr/bin/python3 "$HERE/support/peer.py" talk \
         "${@:3}"
     until_true 30 grep -qx 0 "$TMP/talk-$1" || because "no connection of $2 to $3:$4" || return 1
     has_answered "$3"
@@ -753,11 +753,11 @@ silent() {
 leak_watch() {
     LEAK_GOOD=$3/$4
     LEAK_BAD=$3/$5
-    background leak-count exec ip netns exec "$2" /usr/bin/python3 "$HERE/netns/peer.py" count \
+    background leak-count exec ip netns exec "$2" /usr/bin/python3 "$HERE/support/peer.py" count \
         "$LEAK_GOOD" "$LEAK_BAD"
     LEAK_COUNT=$LAST
     until_true 30 grep -q ready "$TMP/leak-count" || because "no receiver" || return 1
-    background leak-flood exec ip netns exec "$1" /usr/bin/python3 "$HERE/netns/peer.py" \
+    background leak-flood exec ip netns exec "$1" /usr/bin/python3 "$HERE/support/peer.py" \
         "${6:-flood}" "$LEAK_GOOD" "$LEAK_BAD"
     LEAK_FLOOD=$LAST
 }
@@ -825,11 +825,11 @@ unchanged() {
 
 # ---- a browser -----------------------------------------------------------------------------------
 
-# browser_up SPACE URL: starts a browser that keeps running, see netns/browser.py
+# browser_up SPACE URL: starts a browser that keeps running, see support/browser.py
 browser_up() {
     local space=$1
     coproc BROWSER {
-        exec ip netns exec "$space" /usr/bin/python3 "$HERE/netns/browser.py" "$TMP/chromium" \
+        exec ip netns exec "$space" /usr/bin/python3 "$HERE/support/browser.py" "$TMP/chromium" \
             2>"$TMP/browser"
     }
     PIDS+=("$BROWSER_PID")

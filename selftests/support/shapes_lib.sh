@@ -3,8 +3,8 @@
 #
 # The host networks that operators run, shape by check. docs/reference/host-networks.md has the same
 # table.
-# Source lib.sh first. PROBE is the program netns/probe.c; OVS is a folder with the programs of Open
-# vSwitch and its schema, and FRR the unpacked package frr. Both may be empty.
+# Source lib.sh first. PROBE is the program support/probe.c; OVS is a folder with the programs of
+# Open vSwitch and its schema, and FRR the unpacked package frr. Both may be empty.
 #
 # A shape is a row of SHAPES and a function shape_NAME. The function starts from the plain host of
 # lib.sh without VMs, and may set the variables of defaults(). VMs 1 and 2 then get vports, and VM 3

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that API users may call. Before you add one, make sure that it takes no path and
  * returns no file of the host. Before you open one to editors, review each of its fields that is
- * marked TENANT, and add a call to selftests/daemons/world_tenants.c. */
+ * marked TENANT, and add a call to selftests/api/world_tenants.c. */
 #include <string.h>
 
 #include "ops/rpc/operation.h"

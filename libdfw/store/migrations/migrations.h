@@ -4,8 +4,8 @@
 
 /*
  * The migrations of each database, oldest first. To change a schema or the meaning of stored data,
- * append a step, and check its result in selftests/unit/migrations.c. Never edit a database's first
- * schema, nor a step that has been released: a new database runs all steps too.
+ * append a step, and check its result in selftests/state/migrations.c. Never edit a database's
+ * first schema, nor a step that has been released: a new database runs all steps too.
  *
  * A step's `convert` sees the tables as they are at that step. So if it calls functions of the
  * store, a later change of their tables must keep it working, which that test shows.

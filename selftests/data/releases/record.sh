@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Lets a release fill its databases on host a of two, and saves them for unit/migrations:
+# Lets a release fill its databases on host a of two, and saves them for state/migrations:
 #     sudo DFW_BUILD=FOLDER-OF-THE-RELEASE selftests/data/releases/record.sh VERSION
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2119,SC2317
 SAVED=$(cd "$(dirname "$0")" && pwd)/${1:?the version}

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# Lets a release fill the state of host a of two, and saves it as a backup for netns/old_states:
+# Lets a release fill the state of host a of two, and saves it as a backup for state/old_states:
 #     sudo selftests/data/releases/record_state.sh BUILT-SOURCE-OF-THE-RELEASE VERSION
 # shellcheck disable=SC1090,SC2317
 SAVED=$(cd "$(dirname "$0")" && pwd)/${2:?the version}.tar.gz

@@ -6,7 +6,7 @@
  *	handshakes FOLDER N	half claim to be from the member in FOLDER,
  *				the rest from unknown hosts
  *
- * Each goes to standard output after its length (u16, little-endian). selftests/netns/stranger.py
+ * Each goes to standard output after its length (u16, little-endian). selftests/cluster/stranger.py
  * sends them.
  */
 #include <sodium.h>
@@ -14,7 +14,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "selftests/unit/secure_peer.h"
+#include "selftests/cluster/secure_peer.h"
 
 #define NEWCOMERS 100000 /* no host has an id from here on */
 

@@ -168,7 +168,7 @@ ip -n "${VM[3]}" link del eth0
 on_host b migrate start db1
 words "The VM runs on host c and announces itself, as QEMU does:"
 vm_cable c 3
-in_vm 3 /usr/bin/python3 "$HERE/netns/peer.py" announce eth0
+in_vm 3 /usr/bin/python3 "$HERE/support/peer.py" announce eth0
 expect YES "the open connection of web1 to db1" talks session
 on_host a flow list --pairs --port 5432
 expect YES "web2 opens a new connection to db1, where it is now" reach "$WEB2" 10.77.0.3 5432

@@ -29,7 +29,7 @@ make_image() {
     local postgres=${POSTGRES%/bin} name options=()
     declare -p CONSOLE DFW_REPORT RELAY_PORT TERMINAL >"$TMP/settings"
     for name in dfwd dfwctl dfwsyncd dfw-api; do options+=(-p "$BUILD/$name"); done
-    for name in tools/privileges.sh selftests/netns/peer.py \
+    for name in tools/privileges.sh selftests/support/peer.py \
         selftests/support/{demo,lib.sh,cluster_lib.sh,shop_lib.sh}; do
         options+=(-f "$ROOT/$name:/dfw/$name")
     done

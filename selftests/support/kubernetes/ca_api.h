@@ -5,7 +5,7 @@
 /* A pod of dfw-ca whose node is not a member, with an API server in memory. */
 
 #include "follow/membership/ca.c" // NOLINT(bugprone-suspicious-include)
-#include "selftests/unit/secure_cluster.h"
+#include "selftests/cluster/secure_cluster.h"
 
 #define FIRST_ID 100 /* of the reusable invitation */
 

@@ -1,8 +1,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck shell=bash disable=SC2015,SC2317
 #
-# Shared by long/kubernetes_capabilities.sh and its guest. Each defines `node`, which runs a command
-# on the node, and provides $TMP/granted.
+# Shared by kubernetes/kubernetes_capabilities.sh and its guest. Each defines `node`, which runs a
+# command on the node, and provides $TMP/granted.
 
 granted() { sed -n "s/^$1 //p" "$TMP/granted"; }
 # granted_but CONTAINER CAPABILITY

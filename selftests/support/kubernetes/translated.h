@@ -8,7 +8,7 @@
 #include "libdfw/model/policy/bundle.h"
 #include "libdfw/model/vports/vport.h"
 #include "follow/kubernetes/translate.h"
-#include "selftests/unit/bundles.h"
+#include "selftests/cluster/bundles.h"
 
 #define MOST_VPORTS 32
 

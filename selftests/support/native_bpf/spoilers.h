@@ -12,7 +12,7 @@
 
 #include <dfw/reason.h>
 
-#include "selftests/unit/check.h"
+#include "selftests/support/check.h"
 #include "selftests/support/native_bpf/frames.h"
 
 /* A good packet: one of each combination of these is given to spoil(). */

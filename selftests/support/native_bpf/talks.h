@@ -7,7 +7,7 @@
  */
 
 #include "selftests/support/native_bpf/frames.h"
-#include "selftests/unit/policy_active.h"
+#include "selftests/support/policy_active.h"
 
 #define VM_MAC {0x02, 0, 0, 0, 0, 0x02}
 #define GW_MAC {0x02, 0, 0, 0, 0, 0x01}

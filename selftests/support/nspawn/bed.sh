@@ -140,7 +140,7 @@ guest_pause() { in_vm "${GUEST_NUMBER[$1]}" bridge link set dev "to-${GUEST_HOST
 guest_resume() {
     GUEST_HOST[$1]=$2
     guest_ip "$1" link set "to-$2" master eth0 &&
-        in_vm "${GUEST_NUMBER[$1]}" /usr/bin/python3 "$HERE/netns/peer.py" announce eth0
+        in_vm "${GUEST_NUMBER[$1]}" /usr/bin/python3 "$HERE/support/peer.py" announce eth0
 }
 guest_start() {
     guest_plug "$@" && guest_resume "$@" && is_enforced "$@" &&

@@ -4,7 +4,7 @@
 kube_api.py PEM OBJECTS: lists fixed objects on 127.0.0.1:6443, as Kubernetes's API server does.
 
 PEM has the certificate and its key. OBJECTS is a JSON file with a list for each resource, such as
-"pods". Debian does not package the real server; long/kubernetes.sh fetches it.
+"pods". Debian does not package the real server; kubernetes/kubernetes_pods.sh fetches it.
 """
 
 import http.server

@@ -33,7 +33,7 @@ nic_unplug() { guest_ip "$1" link del "to-$3-$2"; }
 nic_pause() { in_vm "${GUEST_NUMBER[$1]}" bridge link set dev "to-$3-$2" state 0; }
 nic_resume() {
     guest_ip "$1" link set "to-$3-$2" master "eth$2" &&
-        in_vm "${GUEST_NUMBER[$1]}" /usr/bin/python3 "$HERE/netns/peer.py" announce "eth$2"
+        in_vm "${GUEST_NUMBER[$1]}" /usr/bin/python3 "$HERE/support/peer.py" announce "eth$2"
 }
 nic_start() {
     nic_plug "$@" && guest_ip "$1" link add "eth$2" address "$(nic_mac "$1" "$2")" \

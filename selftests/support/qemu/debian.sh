@@ -142,7 +142,7 @@ kernel() {
     quietly depmod -b "$tree" "$release"
 }
 
-# netns/kernel61.sh and long/uplink61.sh load these.
+# datapath/kernel61.sh and vports/uplink61.sh load these.
 MODULES=(drivers/net/veth.ko net/802/{garp,mrp,stp}.ko net/8021q/8021q.ko net/bridge/bridge.ko
     net/llc/llc.ko net/sched/{cls_bpf,sch_ingress}.ko)
 

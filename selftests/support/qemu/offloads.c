@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
- * Sends packets with offload metadata, for netns/offload.sh and long/offload_guests.sh.
+ * Sends packets with offload metadata, for datapath/offload.sh and datapath/offload_guests.sh.
  *
  * offloads TAP PORT SHAPE START FIELD GSO_TYPE [OUTER_TRANSPORT INNER_NETWORK]
  *	Writes a datagram from that UDP port of VM 1 to port 7000 of the wire into the tap, as QEMU

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The world as the ground of world_year.c, see <ground.h>. */
-#include "selftests/daemons/ground.h"
+#include "selftests/support/ground.h"
 #include "selftests/support/kernel_sim/kernel.h"
 #include "selftests/support/world/world.h"
 

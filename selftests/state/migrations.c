@@ -1,0 +1,257 @@
+// SPDX-License-Identifier: GPL-2.0
+/* The migrations of databases: the mechanism, and its result for the files that releases have
+ * written (selftests/data/releases/record.sh). */
+#include <signal.h>
+#include <sys/wait.h>
+
+#include "selftests/support/check.h"
+#include "common/base/file.h"
+#include "common/base/hash.h"
+#include "common/base/log.h"
+#include "libdfw/store/state_db.h"
+#include "libdfw/store/sync_db.h"
+#include "loader/flowlog/database.h"
+#include "libdfw/store/machines.h"
+#include "libdfw/store/vm_facts.h"
+#include "libdfw/store/vports.h"
+
+#define RELEASE "selftests/data/releases/0.8.0"
+
+static char folder[] = "/dev/shm/dfw-migrations.XXXXXX";
+
+static int64_t number(struct db *db, const char *sql)
+{
+	int64_t value = -1;
+
+	if (db)
+		db_get_int(db, &value, sql);
+	return value;
+}
+
+static enum { SUCCEEDS, FAILS, IS_KILLED } last_step;
+
+static int add_ten(struct db *db)
+{
+	const int r = db_run(db, "UPDATE items SET value = value + 10");
+
+	if (last_step == IS_KILLED)
+		raise(SIGKILL);
+	return last_step == FAILS ? -EIO : r;
+}
+
+static const struct db_migration steps[] = {
+	{.sql = "UPDATE items SET value = value * 2"},
+	{.sql = "CREATE TABLE more (value)", .convert = add_ten},
+	{},
+};
+
+static void test_mechanism(const char *name, bool bulk)
+{
+	const struct db_format first = {.name = "test database",
+					.first_version = 7,
+					.schema = "CREATE TABLE items (value)",
+					.bulk = bulk};
+	struct db_format latest = first;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+	int status;
+
+	latest.migrations = steps;
+	path_in(folder, name, path);
+	CHECK(db_open(path, &first, &db) == 0 && db_run(db, "INSERT INTO items VALUES (1)") == 0);
+	db_close(&db);
+
+	last_step = SUCCEEDS;
+	CHECK_EQ(db_open_readonly(path, &latest, &db), 0);
+	CHECK_EQ(number(db, "SELECT value FROM items"), 12);
+	db_close(&db);
+	CHECK_EQ(db_open_readonly(path, &first, &db), 0);
+	CHECK_EQ(number(db, "SELECT value FROM items"), 1);
+	db_close(&db);
+
+	last_step = IS_KILLED;
+	if (fork() == 0)
+		_exit(db_open(path, &latest, &db));
+	CHECK(wait(&status) > 0 && WIFSIGNALED(status));
+	last_step = FAILS;
+	CHECK_EQ(db_open(path, &latest, &db), -EIO);
+	last_step = SUCCEEDS;
+	for (int i = 0; i < 2; i++) {
+		CHECK_EQ(db_open(path, &latest, &db), 0);
+		CHECK_EQ(number(db, "SELECT value FROM items"), 12);
+		CHECK_EQ(number(db, "PRAGMA user_version"), 9);
+		db_close(&db);
+	}
+	CHECK_EQ(db_open(path, &first, &db), -EPROTO);
+}
+
+/* Copies a file of the release into the test's folder, and returns the path of the copy. */
+static const char *released(const char *name, char path[PATH_MAX])
+{
+	_cleanup_free_ char *data = NULL;
+	size_t bytes = 0;
+
+	CHECK_EQ(file_read(path_in(RELEASE, name, path), 1 << 20, &data, &bytes), 0);
+	CHECK_EQ(file_replace(path_in(folder, name, path), data, bytes), 0);
+	return path;
+}
+
+static const char *setting_of(struct db *db, struct arena *arena, const char *nic,
+			      const char *setting)
+{
+	struct vm_facts found = {};
+
+	vm_facts_add(db, arena, &found, arena_printf(arena, INDEX_NIC "%s", nic));
+	return facts_value(&found.facts, arena_printf(arena, FACT_VM "%s", setting));
+}
+
+static void check_inventory(struct db *db)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct machine *nas = saved_machine(db, &arena, "nas1");
+
+	CHECK(streq(setting_of(db, &arena, "manual/gone 52:54:00:00:09:00", "tags.role"), "old"));
+	CHECK(streq(setting_of(db, &arena, "manual/vm1 02:00:00:00:77:01", "tags.role"), "web"));
+	CHECK(streq(setting_of(db, &arena, "proxmox/101 52:54:00:00:01:00", "tags.env"), "test"));
+	CHECK(streq(setting_of(db, &arena, "proxmox/101 52:54:00:00:01:01", "tags.zone"), "pci"));
+	CHECK(nas && string_list_has(&nas->ips, "10.20.0.50") && nas->tags.nr == 2);
+	CHECK_EQ(saved_facts_count(db), 4);
+}
+
+static void check_state_db(struct db *db)
+{
+	CHECK_EQ(number(db, "SELECT count(*) FROM vports"), 4);
+	if (db)
+		check_inventory(db);
+	CHECK_EQ(number(db, "SELECT count(*) FROM revisions"), 1);
+	CHECK_EQ(number(db, "SELECT count(*) FROM members"), 1);
+	CHECK_EQ(number(db, "SELECT count(*) FROM audit"), 21);
+}
+
+static void test_release(void)
+{
+	char path[PATH_MAX];
+
+	TEST("state.db of 0.8.0 is whole, for a reader and for dfwd")
+	{
+		_cleanup_db_ struct db *db = NULL;
+
+		CHECK_EQ(db_open_readonly(released("state.db", path), &state_db_format, &db), 0);
+		check_state_db(db);
+		db_close(&db);
+		CHECK_EQ(db_open(path, &state_db_format, &db), 0);
+		check_state_db(db);
+	}
+	TEST("sync.db of 0.8.0 is whole")
+	{
+		_cleanup_db_ struct db *db = NULL;
+
+		CHECK_EQ(db_open(released("sync.db", path), &sync_db_format, &db), 0);
+		CHECK_EQ(number(db, "SELECT count(*) FROM log"), 9);
+		CHECK_EQ(number(db, "SELECT count(*) FROM ledger"), 3);
+	}
+	TEST("flows.db of 0.8.0 is whole, and one of a later release is not set aside")
+	{
+		struct flow_db flows = {.days = 30, .max_bytes = 1 << 24};
+
+		released("flows.db", flows.path);
+		CHECK_EQ(flow_db_open(&flows), 0);
+		CHECK_EQ(number(flows.db, "SELECT count(*) FROM sums"), 3);
+		CHECK(flows.db && db_run(flows.db, "PRAGMA user_version = 1000") == 0);
+		flow_db_close(&flows);
+		CHECK_EQ(flow_db_open(&flows), -EPROTO);
+		flow_db_close(&flows);
+		CHECK_EQ(access(flows.path, F_OK), 0);
+	}
+}
+
+/* Returns whether a policy's text of an early release becomes `wanted`. */
+static bool text_becomes(const char *text, const char *wanted)
+{
+	struct db_format first = state_db_format;
+	_cleanup_db_ struct db *db = NULL;
+	char path[PATH_MAX];
+	int64_t found;
+
+	first.migrations = NULL;
+	db_remove(path_in(folder, "texts.db", path));
+	CHECK_EQ(db_open(path, &first, &db), 0);
+	db_run(db,
+	       "INSERT INTO policy_texts VALUES (1, 0, json_array(json_object('name', 'p', 'text', "
+	       "?)))",
+	       DB_TEXT(text));
+	db_close(&db);
+	return db_open(path, &state_db_format, &db) == 0 &&
+	       db_get_int(db, &found, "SELECT 1 FROM policy_texts WHERE files ->> '$[0].text' = ?",
+			  DB_TEXT(wanted)) == 0;
+}
+
+static void test_obsolete_limit(void)
+{
+	static const char others[] = "group flow-table { } # , flow-table 1\n"
+				     "allow from flow-table comment \"\\\", flow-table 2\"\n";
+
+	TEST("saved policies lose the limit flow-table, and nothing else")
+	{
+		CHECK(text_becomes("profile p { flow-table 64 }", "profile p { }"));
+		CHECK(text_becomes("profile p { flow-table 64, strict }", "profile p { strict }"));
+		CHECK(text_becomes("profile p { strict, flow-table 64 }", "profile p { strict  }"));
+		CHECK(text_becomes("profile p {\n strict # a\n flow-table 64 # b\n}",
+				   "profile p {\n strict # a\n # b\n}"));
+		CHECK(text_becomes(
+			"{\"profiles\": [{\"limits\": {\"flow-table\": 64}}]}",
+			"{\n  \"profiles\": [\n    {\n      \"limits\": {}\n    }\n  ]\n}\n"));
+		CHECK(text_becomes(others, others));
+	}
+}
+
+/* Gives the guest's first NIC the form of release 0.7, and its second that of 0.6. */
+static void test_old_vports(void)
+{
+	struct db_format first = state_db_format;
+	_cleanup_spec_ struct vport_spec *marked = NULL, *bare = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_db_ struct db *db = NULL;
+	struct vm_record record;
+	char path[PATH_MAX];
+
+	first.migrations = NULL;
+	db_remove(path_in(folder, "state.db", path));
+	CHECK_EQ(db_open(released("state.db", path), &first, &db), 0);
+	db_run(db,
+	       "UPDATE vports SET entry = json_set(json_remove(entry, '$.record'),"
+	       " '$.tags.dfw-kept', ?) WHERE handle = 'shop'",
+	       DB_TEXT(arena_printf(&arena, "%x", (unsigned int)hash_bytes(0, "zone", 4))));
+	db_run(db, "UPDATE vports SET entry = json_remove(entry, '$.record', '$.vm_id')"
+		   " WHERE handle = 'shop:1'");
+	db_close(&db);
+	CHECK_EQ(db_open(path, &state_db_format, &db), 0);
+	if (!CHECK(store_get_vport(db, "shop", &marked) == 0 &&
+		   store_get_vport(db, "shop:1", &bare) == 0 && marked && bare))
+		return;
+	record = vm_record_of(&arena, marked);
+	CHECK(record.converted && streq(vm_record_get(&record, "tags.zone"), "pci"));
+	CHECK(!vm_record_get(&record, "tags.env"));
+	CHECK(!tags_get(marked->tags, marked->nr_tags, "dfw-kept"));
+	CHECK(streq(bare->vm_id, "proxmox/101"));
+}
+
+int main(void)
+{
+	log_set_level(LOG_CRIT);
+	if (!mkdtemp(folder))
+		return EXIT_FAILURE;
+	TEST("each step runs once, despite a kill or a failure, and a reader changes no file")
+	{
+		test_mechanism("logged.db", false);
+		test_mechanism("bulk.db", true);
+	}
+	test_release();
+	test_obsolete_limit();
+	TEST("a followed vport from before 0.8 gets its VM's id, and keeps the operator's tags")
+	{
+		test_old_vports();
+	}
+	directory_remove(folder);
+	return check_done();
+}
