@@ -203,16 +203,21 @@ def cpu_ms(hosts, daemon, since=itertools.repeat(0)):
             for host, before in zip(hosts, since)]
 
 
-def work_ms(pid):
-    """The processor time of a daemon and of its sandboxes, living or ended."""
+def tree_seconds(pid):
     with open(f"/proc/{pid}/task/{pid}/children", encoding="ascii") as file:
-        processes = [pid, *map(int, file.read().split())]
+        children = list(map(int, file.read().split()))
     with open(f"/proc/{pid}/stat", encoding="ascii") as file:
         ended = sum(map(int, file.read().split()[15:17])) / os.sysconf("SC_CLK_TCK")
-    try:
-        return 1000 * (ended + sum(time.clock_gettime(~one << 3 | 2) for one in processes))
-    except OSError:  # a sandbox has just ended
-        return work_ms(pid)
+    return ended + time.clock_gettime(~pid << 3 | 2) + sum(map(tree_seconds, children))
+
+
+def work_ms(pid):
+    """The processor time of a daemon and of all its descendants, living or ended."""
+    while True:
+        try:
+            return 1000 * tree_seconds(pid)
+        except OSError:  # a descendant has just ended
+            os.kill(pid, 0)
 
 
 def enforced(wanted):
