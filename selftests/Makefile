@@ -234,7 +234,7 @@ demo: ## show the main job on real packets, then open the console (in QEMU witho
 		$(addprefix $(DEMO)/,console/index.html dfwd dfwsyncd dfwctl dfw-api)
 	@DFW_BUILD=$(abspath $(DEMO)) selftests/support/demo/demo.sh
 
-bench: all ## speed and memory, against no firewall, others and 0.7.0 (root; ARGS=--help)
+bench: all ## speed and memory, against no firewall, others and releases (root; ARGS=--help)
 	@selftests/bench/run $(ARGS)
 bench-tools: $(BENCH_TOOLS)
 

@@ -10,7 +10,7 @@ from typing import Any
 import place
 from changes import release_build
 from questions import cost_of, median_cost
-from report import release_row
+from report import LAST_RELEASE, release_row
 
 sys.path.append(os.path.join(place.ROOT, "selftests/support"))
 from nsx_manager import answers  # noqa: E402
@@ -28,8 +28,10 @@ def nsx_import_rows(options: argparse.Namespace) -> list[dict[str, Any]]:
         for name, answer in estate.items():
             with open(f"{folder}/{name}", "w", encoding="ascii") as file:
                 json.dump(answer, file)
-        release = cost_of([release_build(options) + "/dfwctl", *words], folder)
+        released = release_build(options, version=LAST_RELEASE) + "/dfwctl"
+        release = cost_of([released, *words], folder)
         own = median_cost([cost_of([place.BUILD + "/dfwctl", *words, "--inventory", "vms"], folder)
                            for _ in range(options.rounds)])
-    return [release_row("import nsx", own.ms, release.ms, "ms", TIME_SHARE),
-            release_row("import nsx, memory", own.megabytes, release.megabytes, "MB", MEMORY_SHARE)]
+    return [release_row("import nsx", own.ms, release.ms, "ms", TIME_SHARE, LAST_RELEASE),
+            release_row("import nsx, memory", own.megabytes, release.megabytes, "MB", MEMORY_SHARE,
+                        LAST_RELEASE)]

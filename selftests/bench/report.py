@@ -2,17 +2,17 @@
 """The bench's output: the table, the targets, the comparison with a baseline."""
 
 RELEASE = "0.7.0"  # the one that this build is compared with
-VM_RELEASE = "0.8.0"  # likewise, for the loads from VM to VM
+LAST_RELEASE = "0.8.0"  # likewise, for the loads from VM to VM and the import
 # Limits of a figure's ratio to the release's.
 SLOWER_LIMIT = 1.05
 MEMORY_LIMIT = 1.1
 COMMAND_LIMIT = 1.5  # the times of commands and of fleets vary by a third from run to run
 
 
-def release_row(name, figure, release, unit, limit):
+def release_row(name, figure, release, unit, limit, version=RELEASE):
     """A row that compares with the release. `limit` applies to the ratio, and may be None."""
     return {"name": name, "figure": figure, "unit": unit, "limit": limit, "release": release,
-            "ratio": figure / release}
+            "ratio": figure / release, "version": version}
 
 
 def number(value, width, digits=2):
@@ -21,13 +21,13 @@ def number(value, width, digits=2):
 
 def vm_table(results):
     """Prints a line for each load, under a heading for each set-up."""
-    firewalls = ("nftables", VM_RELEASE, "dfw")
+    firewalls = ("nftables", LAST_RELEASE, "dfw")
     print(f"{'':29}{'us':>8}{'us added by':>27}{'share of nftables':>18}{'runs a second':>36}")
     setup = None
     for one in results:
         if one["setup"] != setup:
             setup = one["setup"]
-            names = (*firewalls, VM_RELEASE, "dfw", "bare", *firewalls)
+            names = (*firewalls, LAST_RELEASE, "dfw", "bare", *firewalls)
             print(f"{setup:29}{'bare':>8}" + "".join(f"{name:>9}" for name in names))
         print(f"  {one['load']:27}{one['bare_us']:8.1f}"
               + "".join(f"{one['added_us'][name]:9.1f}" for name in firewalls)
@@ -70,7 +70,7 @@ def table(out):
     for row in out["rows"]:
         against = ""
         if "ratio" in row:
-            against = f"{row['release']:8.1f} in {RELEASE} {row['ratio']:8.3f}"
+            against = f"{row['release']:8.1f} in {row.get('version', RELEASE)} {row['ratio']:8.3f}"
         print(f"{row['name']:46} {row['figure']:8.1f} {row['unit']:3} {against}".rstrip())
     for name, why in out["skipped"]:
         print(f"skipped: {name}: {why}")
@@ -113,11 +113,11 @@ def figures(out):
         elif one["aim"]:
             bound = round(1.2 * one["floor"], 2)  # each firewall's figure varies by a tenth
             yield f"{name} / nft", one["share"]["dfw"], one["aim"], True, one["floor"], bound
-        yield f"{name} / {VM_RELEASE}", added["dfw"] / added[VM_RELEASE], SLOWER_LIMIT, True
+        yield f"{name} / {LAST_RELEASE}", added["dfw"] / added[LAST_RELEASE], SLOWER_LIMIT, True
     for row in out["rows"]:
         missed = row.get("missed", {}).values()
         if row.get("limit") is not None and "ratio" in row:
-            name = f"{row['name']} / {RELEASE}"
+            name = f"{row['name']} / {row.get('version', RELEASE)}"
             yield name, row["ratio"], row["limit"], True, *missed
         elif row.get("limit") is not None:
             less = not row.get("at_least")

@@ -10,7 +10,7 @@ from changes import release_build
 from frames import progress
 from place import (BUILD, ID, TALK, TOOLS, Dfw, Host, clear_away, inside, nft_set, rules_of, sh,
                    space_make)
-from report import RELEASE, SLOWER_LIMIT, VM_RELEASE, release_row
+from report import RELEASE, SLOWER_LIMIT, LAST_RELEASE, release_row
 
 BARE, NFT, DFW = "no firewall", "nftables", "dfw"
 RULES = rules_of(999, "tcp", TALK) + [(None, "udp", TALK)]
@@ -140,14 +140,14 @@ def vm_to_vm(options):
             if options.only not in f"{name}, {LOADS[load]}":
                 continue
             progress(f"{name}, {LOADS[load]}")
-            hosts = new_hosts(setup, options, VM_RELEASE)
+            hosts = new_hosts(setup, options, LAST_RELEASE)
             hosts[NFT] = VmHost("vn", setup).with_nftables()
             bare, added = measure(load, hosts, options)
             clear_away()
             results.append({
                 "setup": name, "load": LOADS[load], "aim": aim, "bare_us": bare, "added_us": added,
                 "floor": FLOORS.get(name, {}).get(load),
-                "share": {one: added[one] / added[NFT] for one in (VM_RELEASE, DFW)},
+                "share": {one: added[one] / added[NFT] for one in (LAST_RELEASE, DFW)},
                 "per_second": {one: 1e6 / (bare + us) for one, us in ({BARE: 0} | added).items()}})
     return {"vm_to_vm": results}
 
