@@ -75,7 +75,7 @@ def mixed_policy(applications: int, port: int) -> str:
     lines += ["}", "assert drop from any-vport to any-vport different app service tcp 8000",
               "assert drop from any-vport to any-vport same app service telnet"]
     for n in range(0, applications, 10):
-        lines += [f"assert drop from internet to tag app=a{n} and tier=db",
+        lines += [f"assert drop from internet to tag app=a{n} and tier=app",
                   f"assert drop from not tag app=a{n} to tag app=a{n} service postgres"]
     return "\n".join(lines) + "\n"
 
