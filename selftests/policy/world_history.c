@@ -214,7 +214,8 @@ static void test_members(void)
 		on(0);
 		CHECK(does("group add --local guests 10.77.0.27 10.77.0.28") &&
 		      does("group del --local guests 10.77.0.25"));
-		CHECK(shows("-j group add guests --replace --force=lost-denial --file /etc/dfw/list",
+		CHECK(shows("-j group add guests --replace --file /etc/dfw/list "
+			    "--force=lost-denial",
 			    "{'removed':1,'members':1101}"));
 		CHECK(all_decide(27, 80, true) && all_decide(25, 80, false));
 		CHECK(all_decide(28, 80, false) && in_step());
