@@ -771,7 +771,7 @@ void daemon_stop(struct dfwd *d)
 	saved_groups_free(&d->realised.saved_groups);
 	live_forget(&d->realised.live);
 	steering_close(&d->realised.steering);
-	policy_free(d->realised.policy);
+	policy_free(realised_swap_policy(&d->realised, NULL));
 	policy_free(d->realised.unconfirmed);
 	policies_drop_prepared(&d->policies);
 	json_decref(d->policies.durations.deadlines);

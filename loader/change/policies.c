@@ -115,8 +115,7 @@ static void take_policy(struct policies *policies, struct policy **policy, const
 		leave_out_again(policies->realised);
 		return;
 	}
-	policy_free(policies->realised->policy);
-	policies->realised->policy = TAKE_PTR(*policy);
+	policy_free(realised_swap_policy(policies->realised, TAKE_PTR(*policy)));
 	applied->rules = policy_nr_rules(policies->realised->policy);
 	strcpy(policies->realised->policy_object, object);
 	groups_prune(policies->realised, NULL);
@@ -495,8 +494,7 @@ int policies_apply_followed(struct policies *policies, const char *follower,
 		leave_out_again(realised);
 		return r;
 	}
-	previous = realised->policy;
-	realised->policy = TAKE_PTR(*policy);
+	previous = realised_swap_policy(realised, TAKE_PTR(*policy));
 	groups_prune(realised, previous);
 	report_parsed(&realised->policy->known);
 	log_notice("a new part of the policy is active (%s)", cause);
@@ -714,8 +712,7 @@ static int go_back(struct policies *policies)
 		r = revision_commit(revision);
 	log_policy_errors(&errors);
 	if (r == 0) {
-		policy_free(policies->realised->policy);
-		policies->realised->policy = TAKE_PTR(policy);
+		policy_free(realised_swap_policy(policies->realised, TAKE_PTR(policy)));
 	} else {
 		leave_out_again(policies->realised);
 	}
@@ -796,8 +793,7 @@ static void close_followed(struct policies *policies)
 	    parse_generation(policies, &active, false, &policy, &errors) < 0)
 		return;
 	durations_select(&policies->durations, policies->instance, policy);
-	policy_free(policies->realised->policy);
-	policies->realised->policy = policy;
+	policy_free(realised_swap_policy(policies->realised, policy));
 	policies->realised->listed = false;
 }
 

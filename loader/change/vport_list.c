@@ -264,7 +264,7 @@ static int fail_in_entry(int r, const struct vport_document_list *documents, siz
 /* Reads all entries, and derives each vport from its VM's record as the list leaves that. */
 static int read_entries(const struct vport_document_list *documents, struct vm_entries *entries)
 {
-	struct given_tags tags = {.policy = entries->editor->realised->policy,
+	struct given_tags tags = {.spellings = &entries->editor->realised->spellings,
 				  .arena = &entries->arena};
 	const struct vports *vports = entries->editor->vports;
 

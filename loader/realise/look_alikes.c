@@ -2,7 +2,6 @@
 /* Lists the tags by which a VM misses a group that was probably meant for it. A platform's tags are
  * never corrected, and a policy may come after the tags, so no refusal can prevent them. */
 #include "loader/realise/look_alikes.h"
-#include "libdfw/model/policy/tag_spellings.h"
 #include "libdfw/model/vports/machines.h"
 #include "loader/realise/realised.h"
 
@@ -26,17 +25,16 @@ static void add_look_alike(const struct tag_spellings *spellings, const struct p
 
 struct string_map look_alikes_list(const struct realised *realised, struct arena *arena)
 {
-	_cleanup_arena_ struct arena scratch = {};
-	const struct tag_spellings spellings = tag_spellings_of(&scratch, realised->policy);
+	const struct tag_spellings *spellings = &realised->spellings;
 	const struct machine_set *machines = realised->remote.machines;
 	struct string_map found = {};
 
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		const struct policy_vport vport = vport_of_spec(realised->vports->list[i]->spec);
 
-		add_look_alike(&spellings, &vport, arena, &found);
+		add_look_alike(spellings, &vport, arena, &found);
 	}
 	for (size_t i = 0; i < machine_set_size(machines); i++)
-		add_look_alike(&spellings, &machines->vports.items[i]->vport, arena, &found);
+		add_look_alike(spellings, &machines->vports.items[i]->vport, arena, &found);
 	return found;
 }

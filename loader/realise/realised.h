@@ -3,6 +3,7 @@
 #define DFW_LOADER_REALISED_H
 
 #include "libdfw/model/policy/group_members.h"
+#include "libdfw/model/policy/tag_spellings.h"
 #include "loader/realise/conflicts.h"
 #include "loader/realise/deadlines.h"
 #include "loader/realise/listed.h"
@@ -36,8 +37,10 @@ struct realised {
 
 	struct dfw_revision revision;
 	uint64_t active_since_ns;
-	struct policy *policy;	  /* the active policy; if NULL, every vport drops all traffic */
-	int64_t followed_changes; /* counts the changes of the followers' parts */
+	struct policy *policy; /* the active policy; if NULL, every vport drops all traffic */
+	struct arena spellings_arena;
+	struct tag_spellings spellings; /* of the tags that `policy` tests */
+	int64_t followed_changes;	/* counts the changes of the followers' parts */
 	struct live live;
 	char failure[512]; /* why the kernel's tables are out of date; empty if they are current */
 	bool unreadable;   /* there is a saved policy, but `policy` is NULL: it cannot be read */
@@ -88,6 +91,17 @@ static inline uint64_t realised_changes(const struct realised *realised)
 {
 	return 1 + realised->changes.in_place + realised->changes.rebuilt +
 	       realised->vports->changes + realised->revision.revision;
+}
+
+/* Makes this the active policy, and returns the previous one. Either may be NULL. */
+static inline struct policy *realised_swap_policy(struct realised *realised, struct policy *policy)
+{
+	struct policy *previous = realised->policy;
+
+	realised->policy = policy;
+	arena_free(&realised->spellings_arena);
+	realised->spellings = tag_spellings_of(&realised->spellings_arena, policy);
+	return previous;
 }
 
 #endif

@@ -195,9 +195,8 @@ static int describe_new_vport(struct edit *edit, struct vport_spec *spec)
 	int r = 0;
 
 	if (!arguments->platform && !arguments->moved)
-		r = vm_entry_read_tags(
-			&(struct given_tags){.policy = d->realised.policy, .arena = edit->arena},
-			&d->vports, spec->name, &edit->json);
+		r = vm_entry_read_tags(&(struct given_tags){&d->realised.spellings, edit->arena},
+				       &d->vports, spec->name, &edit->json);
 	if (r == 0)
 		r = read_request(edit, spec);
 	if (r == 0)

@@ -19,9 +19,7 @@ static int parse_new_tag(struct given_tags *given, const char *key, const char *
 
 	if (r < 0)
 		return r;
-	if (!given->spellings.arena)
-		given->spellings = tag_spellings_of(given->arena, given->policy);
-	return tag_spellings_check(&given->spellings, &(struct string_map){.items = tag, .nr = 1});
+	return tag_spellings_check(given->spellings, &(struct string_map){.items = tag, .nr = 1});
 }
 
 /* What is no text is left for the decoder to refuse. */

@@ -6,11 +6,10 @@
 
 #include "libdfw/model/policy/tag_spellings.h"
 
-/* Serves one command. Only `policy`, which may be NULL, and `arena` are set at first. */
+/* Serves one command. */
 struct given_tags {
-	const struct policy *policy;
+	const struct tag_spellings *spellings;
 	struct arena *arena;
-	struct tag_spellings spellings;
 };
 
 /* Replaces *request by a copy in the arena, whose "tags" and "tag_changes" are parsed and checked,

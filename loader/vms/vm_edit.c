@@ -42,8 +42,7 @@ static void vm_plan_free(struct vm_plan *plan)
 
 struct vm_edit vm_edit_begin(struct vport_editor *editor, struct arena *arena)
 {
-	return (struct vm_edit){editor, arena,
-				.tags = {.policy = editor->realised->policy, .arena = arena}};
+	return (struct vm_edit){editor, arena, .tags = {&editor->realised->spellings, arena}};
 }
 
 void vm_edit_free(struct vm_edit *edit)
