@@ -254,6 +254,24 @@ static int find_replacement(const struct dfw_context *context, struct arena *are
 	return unite_prefixes(&replacement->extra, found.extra);
 }
 
+/* Adds the differences from this host's members, and from those in the cluster log, of which a
+ * local change may have taken some away. `nr` counts this host's. */
+static int find_differences(const struct dfw_context *context, struct arena *arena,
+			    const struct members_compare_arguments *request,
+			    struct replacement *replacement)
+{
+	const int r =
+		find_replacement(context, arena, &operation_members_compare, request, replacement);
+	const uint32_t nr = replacement->nr;
+
+	if (r < 0 || context->local)
+		return r;
+	if (find_replacement(context, arena, &operation_record_compare, request, replacement) < 0)
+		reply_lacks(context, NULL, failure_text(-EIO));
+	replacement->nr = nr;
+	return 0;
+}
+
 /* Replaces a group's members by sending only the differences, as one change. */
 static int replace_members(const struct dfw_context *context, struct arena *arena,
 			   const struct members_change *wanted, struct members_result *result)
@@ -269,7 +287,7 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 
 	if (context->host)
 		return fail_invalid("to replace the list of one host, do it there with --local");
-	r = find_replacement(context, arena, &operation_members_compare, &comparison, &replacement);
+	r = find_differences(context, arena, &comparison, &replacement);
 	if (r < 0)
 		return r;
 	*result = (struct members_result){
@@ -278,9 +296,6 @@ static int replace_members(const struct dfw_context *context, struct arena *aren
 		.removed = SOME_I64(0),
 		.members = replacement.nr,
 	};
-	if (!context->local && find_replacement(context, arena, &operation_record_compare,
-						&comparison, &replacement) < 0)
-		reply_lacks(context, NULL, failure_text(-EIO));
 	if (!renews)
 		change->members = encode_prefixes(arena, &replacement.missing);
 	if (replacement.extra.nr) {
@@ -371,23 +386,24 @@ static int settle_single_entries(const struct dfw_context *context, struct arena
 	struct prefix_list *leaving = &singles.extra;
 	struct members_result done;
 	enum singles_fate fate;
-	int r = find_replacement(context, arena, &operation_members_compare, &comparison, &singles);
+	int r = find_differences(context, arena, &comparison, &singles);
+	const size_t nr = singles.extra.nr;
 
-	if (r < 0 || !singles.nr)
+	if (r < 0 || !nr)
 		return r;
 	r = unite_prefixes(&listed, arguments->change.members);
 	if (r < 0)
 		return r;
 	prefix_list_change(&others, leaving, true);
 	prefix_list_remove(&others, &listed);
-	fate = find_singles_fate(result, singles.only_allows, listed.nr, singles.nr - others.nr);
+	fate = find_singles_fate(result, singles.only_allows, listed.nr, nr - others.nr);
 	if (fate == ALL_SINGLES_GO || is_waived_by_name(arguments->change.force, CHECK_LOST_DENIAL))
 		result->removed.value += (int64_t)others.nr;
 	else if (fate == LISTED_SINGLES_GO)
 		prefix_list_remove(leaving, &others);
 	else
 		prefix_list_free(leaving);
-	result->spared = singles.nr - leaving->nr;
+	result->spared = nr - leaving->nr;
 	result->members = listed.nr + result->spared;
 	if (!leaving->nr || arguments->dry_run)
 		return 0;

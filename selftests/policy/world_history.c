@@ -216,7 +216,7 @@ static void test_members(void)
 		      does("group del --local guests 10.77.0.25"));
 		CHECK(shows("-j group add guests --replace --file /etc/dfw/list "
 			    "--force=lost-denial",
-			    "{'removed':1,'members':1101}"));
+			    "{'removed':2,'members':1101}"));
 		CHECK(all_decide(27, 80, true) && all_decide(25, 80, false));
 		CHECK(all_decide(28, 80, false) && in_step());
 		on(0);
