@@ -17,10 +17,12 @@
 /* Blocks double in size, so that an arena for one small record stays small. */
 #define MIN_BLOCK_BYTES 1024U
 #define MAX_BLOCK_BYTES (64U << 10)
-/* An arena with this much, such as a large policy, goes on in blocks of this size. They get huge
- * pages, since page faults would take a quarter of the time that fills them. */
-#define HUGE_BLOCK_BYTES ((8U << 20) - sizeof(struct arena_block))
+/* An arena with this much, such as a large policy, goes on in blocks of one huge page, since page
+ * faults would take a quarter of the time that fills them. Each leaves room for malloc's header of
+ * the next. */
+#define HUGE_FROM_BYTES	 (8U << 20)
 #define HUGE_PAGE_BYTES	 (2U << 20)
+#define HUGE_BLOCK_BYTES (HUGE_PAGE_BYTES - 64 - sizeof(struct arena_block))
 #define ALIGNMENT	 alignof(max_align_t)
 
 /* AddressSanitizer sees only whole blocks, unless it is told which bytes are in use. */
@@ -103,7 +105,7 @@ static size_t next_block_bytes(const struct arena_block *last, size_t bytes)
 
 	if (bytes > MAX_BLOCK_BYTES / 4)
 		return bytes;
-	if (last && last->earlier_bytes >= HUGE_BLOCK_BYTES)
+	if (last && last->earlier_bytes >= HUGE_FROM_BYTES)
 		return HUGE_BLOCK_BYTES;
 	while (capacity < MAX_BLOCK_BYTES &&
 	       (capacity <= bytes || (last && capacity <= last->capacity)))
