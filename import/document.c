@@ -496,6 +496,7 @@ char *document_text(struct document *document, char **error)
 	}
 	json = must_have(json_dumps(document->root, JSON_COMPACT));
 	used = strlen(json);
+	json_object_clear(document->root);
 
 	fputs("include \"rules\"\n", out);
 	write_long_groups(document, room - MIN(used, room), out);

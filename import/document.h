@@ -55,8 +55,8 @@ void document_default(struct document *document, const char *direction, const ch
 
 /* Like policy_parse(), for a main text and the text that it includes, which may be NULL. */
 int document_parse(const char *texts[2], struct policy **policy, struct policy_errors *errors);
-/* Validates the policy and returns it as malloc'd text. On failure it returns NULL, and sets *error
- * or firewall->refusal. */
+/* Validates the policy and returns it as malloc'd text, which empties the document. On failure it
+ * returns NULL, and sets *error or firewall->refusal. */
 char *document_text(struct document *document, char **error);
 
 #endif

@@ -316,6 +316,7 @@ struct firewall {
 	struct hash_table diagnosed_places;
 	struct import_matches samples; /* the matches from which --verify derives test packets */
 	json_t *nsx;		       /* the objects of NSX, by kind */
+	struct nsx_export *nsx_export; /* the links among them, once they are made */
 	struct decisions helped; /* flatten() adds the new flows to which a rule assigns a helper */
 	const char *probed_helper; /* set while the flows that it expects are flattened */
 	const char *refusal;	   /* why the import has failed, or NULL */

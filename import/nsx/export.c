@@ -382,31 +382,49 @@ static struct hash_table index_attachments(const struct nsx_export *export)
 	return segments;
 }
 
+static void add_interface(struct arena *arena, struct nsx_vm *vm, const json_t *nic,
+			  const struct hash_table *segments)
+{
+	const json_t *info;
+	size_t i;
+
+	if (json_text(nic, "mac_address"))
+		string_list_add(arena, &vm->macs,
+				arena_lower(arena, json_text(nic, "mac_address")));
+	json_array_foreach (json_object_get(nic, "ip_address_info"), i, info)
+		add_vm_addresses(arena, vm, json_object_get(info, "ip_addresses"));
+	string_list_add(
+		arena, &vm->segments,
+		hash_table_find_name(segments, json_text_or(nic, "lport_attachment_id", "")));
+}
+
 static void add_interfaces(struct nsx_export *export)
 {
-	struct arena *arena = &export->firewall->arena;
 	const struct hash_table segments = index_attachments(export);
-	const json_t *nic, *info;
-	size_t i, j;
+	const json_t *nic;
+	size_t i;
 
 	json_array_foreach (nsx_objects(export, "VirtualNetworkInterface"), i, nic) {
 		struct nsx_vm *vm = hash_table_find_name(&export->vms_by_id,
 							 json_text_or(nic, "owner_vm_id", ""));
 
-		if (!vm)
-			continue;
-		if (json_text(nic, "mac_address"))
-			string_list_add(arena, &vm->macs,
-					arena_lower(arena, json_text(nic, "mac_address")));
-		json_array_foreach (json_object_get(nic, "ip_address_info"), j, info)
-			add_vm_addresses(arena, vm, json_object_get(info, "ip_addresses"));
-		string_list_add(arena, &vm->segments,
-				hash_table_find_name(&segments,
-						     json_text_or(nic, "lport_attachment_id", "")));
+		if (vm)
+			add_interface(&export->firewall->arena, vm, nic, &segments);
 	}
 }
 
-struct nsx_export nsx_export_of(struct firewall *firewall)
+/* The VMs have all that counts of these objects, which are a quarter of an export's memory. */
+static void free_interfaces(struct firewall *firewall)
+{
+	const json_t *entry;
+	size_t i;
+
+	json_array_foreach (json_object_get(firewall->nsx, PAGES), i, entry)
+		json_array_clear(json_object_get(json_object_get(entry, "page"), "results"));
+	json_array_clear(json_object_get(firewall->nsx, "VirtualNetworkInterface"));
+}
+
+static struct nsx_export link_objects(struct firewall *firewall)
 {
 	struct nsx_export export = {.firewall = firewall};
 
@@ -420,5 +438,15 @@ struct nsx_export nsx_export_of(struct firewall *firewall)
 	index_rules(&export);
 	add_vms(&export);
 	add_interfaces(&export);
+	free_interfaces(firewall);
 	return export;
+}
+
+struct nsx_export nsx_export_of(struct firewall *firewall)
+{
+	if (!firewall->nsx_export) {
+		firewall->nsx_export = arena_new(&firewall->arena, struct nsx_export, 1);
+		*firewall->nsx_export = link_objects(firewall);
+	}
+	return *firewall->nsx_export;
 }

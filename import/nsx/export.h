@@ -40,8 +40,8 @@ struct json_list {
 	LIST_OF(const json_t *);
 };
 
-/* Links the objects that read_nsx_json() has collected, and diagnoses lists that lack a page. The
- * result is in the firewall's arena. */
+/* The first call links the objects that read_nsx_json() has collected, and diagnoses lists that
+ * lack a page. The result is in the firewall's arena. */
 struct nsx_export nsx_export_of(struct firewall *firewall);
 
 /* Returns the array of the objects with this resource_type. */
