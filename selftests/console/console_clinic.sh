@@ -94,13 +94,13 @@ legible() {
         holds "!the('.directory')"
 }
 whole() {
-    view map && holds "all('.node.inside').length == 23" && picture clinic && legible &&
-        holds "framed('ehr') == 'api db lb web' && framed('pacs') == 'archive db viewer'" &&
+    view map && holds "all('.node.inside').length == 24" && picture clinic && legible &&
+        holds "framed('ehr') == 'api db lb web' && framed('pacs') == 'archive viewer'" &&
         holds "framed('lab') == 'api ftp lab' && card('spare')" &&
-        click "card('ad-dc')" && shows "2 VMs" .panel && shows "differ in case" .panel &&
-        picture clinic-focus
+        holds "card('AD-DC') && card('PACS-db')" && click "card('ad-dc')" &&
+        shows "1 VM" .panel && picture clinic-focus
 }
-it "the map has all 23 groups within their applications, and no line crosses a label" whole
+it "the map has all 24 groups within their applications, and no line crosses a label" whole
 selects() {
     local name
     for name in ehr-db ceph-osd ehr-api vdi; do

@@ -43,11 +43,13 @@ function changedEnds({rule, name, side}, rules, outlines) {
   const twin = rules[other].get(name);
   const rest = own => ruleText({...own, from: [], to: []});
   const members = (item, at) =>
-    outlines[at].groups.find(group => group.reference === item)?.members ?? [item];
-  const expand = (items, at) =>
-    items.flatMap(item =>
-      `${members(item, side)}` === `${members(item, other)}` ? item : members(item, at),
-    );
+    outlines[at].groups.find(group => group.reference === item)?.members;
+  // An outline lacks the groups that its rules do not name.
+  const differs = item => {
+    const [one, another] = [members(item, side), members(item, other)];
+    return one && another && `${one}` !== `${another}`;
+  };
+  const expand = (items, at) => items.flatMap(item => (differs(item) ? members(item, at) : item));
   const ends = [rule.from, rule.to];
   if (!twin || rest(twin) !== rest(rule)) return ends;
   const own = ends.map(items => expand(items, side));

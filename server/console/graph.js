@@ -43,11 +43,11 @@ export function graphOf(rows, by, vports = [], idle = false, groups = new Map())
   const edges = new Map();
   const node = end => {
     const id = nodeId(end);
-    if (!nodes.has(id)) nodes.set(id, {...end, id, rows: [], members: [], spellings: new Map()});
-    const {spellings} = nodes.get(id);
-    if (end.machines) nodes.get(id).machines = end.machines;
-    spellings.set(end.name, spellings.get(end.name) ?? end.vms ?? end.vports);
-    return nodes.get(id);
+    if (!nodes.has(id)) nodes.set(id, {...end, id, rows: [], members: [], endName: end.name});
+    const own = nodes.get(id);
+    if (end.machines) own.machines = end.machines;
+    own.counted ??= end.vms ?? end.vports;
+    return own;
   };
   const sums = classifyOutside(
     rows.map(row => ({...row, from: grouped(row.from), to: grouped(row.to)})),
@@ -71,9 +71,7 @@ export function graphOf(rows, by, vports = [], idle = false, groups = new Map())
     if (idle || nodes.has(nodeId(end))) node(end).members.push(vport);
   }
   for (const own of nodes.values()) {
-    const counted = [...own.spellings.values()].reduce((sum, vms = 0) => sum + vms, 0);
-    own.vms = Math.max(counted, idle ? vmNames(own.members).length : 0);
-    own.name = [...own.spellings.keys()].sort().at(-1);
+    own.vms = Math.max(own.counted ?? 0, idle ? vmNames(own.members).length : 0);
     if (own.kind === 'tag') own.name = withoutMissingTags(own.name);
   }
   nest(nodes.values());

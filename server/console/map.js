@@ -400,15 +400,15 @@ function selection(chosen, question, allVms, grouped) {
   const ends = () =>
     grouped
       ? labelsOf(members, grouped.vports, question.sum_by)
-      : inside.flatMap(node => node.nics ?? [...node.spellings.keys()]);
-  const spellings = grouped
-    ? [...new Set(first.members.map(vport => endOf(vport, question.sum_by).name))]
-    : [...first.spellings.keys()];
+      : inside.flatMap(node => node.nics ?? node.endName);
+  const endNames = grouped
+    ? first.members.map(vport => endOf(vport, question.sum_by).name)
+    : [first.endName];
   // The other views filter by a single tag.
   const tag =
     first.kind === 'tag' &&
     /^tag:[^,]*$/.test(question.sum_by) &&
-    spellings.includes(first.name) &&
+    endNames.includes(first.name) &&
     `${question.sum_by.slice('tag:'.length)}=${first.name}`;
   const filter = tag ? {tag} : first.kind === 'vport' && {addr: first.name};
   return panel(
@@ -433,9 +433,6 @@ function selection(chosen, question, allVms, grouped) {
         'p.links',
         groupByVm(first.members).map(({name, nics}) => to({view: 'vms', vm: nics[0].name}, name)),
       ),
-    chosen.length === 1 &&
-      new Set(spellings.map(text => text.toLowerCase())).size < spellings.length &&
-      note('warn', 'The tags differ in case, which rules tell apart: ', `${spellings.join(', ')}.`),
     ends().length > 0 &&
       may('policy-suggest') &&
       may('policy-edit') && [
@@ -460,7 +457,7 @@ function pathEnd(node, by, vports) {
   if (node.addresses) return ofKind('address', [...node.addresses].slice(0, MOST_ADDRESSES));
   if (node.kind === 'name') return ofKind('address', [node.rows.find(row => row.address)?.address]);
   if (node.kind === 'outside') return ofKind('outside', ['(internet)']);
-  if (node.kind !== 'tag' || !vports) return ofKind(node.kind, node.spellings.keys());
+  if (node.kind !== 'tag' || !vports) return ofKind(node.kind, [node.endName]);
   const ends = node.members.map(vport => endOf(vport, by));
   return labelsOf(node.members, vports, by).map(name => ({
     kind: ends.find(end => end.name === name)?.kind ?? 'vport',
