@@ -53,7 +53,7 @@ add check debian-archive-keyring mmdebstrap systemd-container # bare machines
 add check mandoc
 
 add test "${PACKAGES[check]}" "${PACKAGES[guest]}"
-add test e2fsprogs tmux valgrind xdp-tools
+add test e2fsprogs time tmux valgrind xdp-tools
 add test etcd-client etcd-server
 add test lftp libusrsctp-dev vsftpd # FTP and SCTP
 add test bind9-dnsutils dnsperf knot-resolver unbound # DNS

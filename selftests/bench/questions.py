@@ -4,7 +4,6 @@
 They are asked of 1,000 and of 10,000 VMs, beside the first apply of OVN's central daemons. The
 "mixed" estate has another shape, and is only compared with its own smaller size."""
 import argparse
-import os
 import random
 import statistics
 import subprocess
@@ -98,11 +97,12 @@ def mixed_estate(applications: int) -> Files:
 
 
 def cost_of(command: list[str], folder: str) -> Cost:
-    child = subprocess.Popen(command, cwd=folder, stdout=subprocess.DEVNULL)
-    _, child.returncode, use = os.wait4(child.pid, 0)
-    if child.returncode:
-        raise RuntimeError(f"{' '.join(command)} has failed")
-    return Cost(1000 * (use.ru_utime + use.ru_stime), use.ru_maxrss / 1024)
+    """GNU time is the command's parent, since a child inherits its parent's peak of memory."""
+    with tempfile.NamedTemporaryFile("r") as used:
+        subprocess.run(["time", "-f", "%U %S %M", "-o", used.name, *command], cwd=folder,
+                       stdout=subprocess.DEVNULL, check=True)
+        user, system, kilobytes = map(float, used.read().split())
+    return Cost(1000 * (user + system), kilobytes / 1024)
 
 
 def ask(words: str, folder: str) -> Cost:
