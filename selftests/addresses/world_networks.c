@@ -46,7 +46,10 @@ static bool gate_passes(struct conversation *c, bool to_vm, uint16_t vlan, const
 {
 	struct frame f = conversation_frame(c, to_vm, IPPROTO_UDP);
 
-	frame_udp(&f, to_vm ? c->peer_port : c->vm_port, to_vm ? c->vm_port : c->peer_port, bytes);
+	if (to_vm)
+		frame_udp(&f, c->peer_port, c->vm_port, bytes);
+	else
+		frame_udp(&f, c->vm_port, c->peer_port, bytes);
 	memcpy(f.bytes + f.len - bytes, data, bytes);
 	frame_done(&f);
 	frame_tag(&f, 0x8100, vlan);

@@ -61,10 +61,11 @@ permanent() {
     does block 192.0.2.2 && is_stale unblock 192.0.2.2 --base 7d && does unblock 192.0.2.2
 }
 it "nor is one that has become permanent" permanent
+is_held() { ctl_on a vport show vm2 | grep -q "dfw-quarantine=yes: miner"; }
 releases() {
     does quarantine vm2 && saying ctl_on b quarantine vm2 --comment miner &&
-        is_stale unquarantine vm2 --base '' && has vm2 '.tags["dfw-quarantine"] == "yes: miner"' &&
-        does unquarantine vm2 --base miner && has vm2 '.tags["dfw-quarantine"] == null'
+        is_stale unquarantine vm2 --base '' && is_held && does unquarantine vm2 --base miner &&
+        not is_held
 }
 it "a release does not end a quarantine that has got another reason" releases
 # sets_away VALUE BASE. The command's status says that a host is missing.

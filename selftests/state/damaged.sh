@@ -166,7 +166,7 @@ old_pins() {
     read -r -a layout < <(bpftool -j map lookup pinned "$PINS/layout" key 0 0 0 0 |
         jq -r '.value | .[0] = "26" | .[52] = "26" | join(" ")')
     bpftool map update pinned "$PINS/layout" key 0 0 0 0 value "${layout[@]}" &&
-        refuses 1 "layout version 26.*upgrade to 0.7 first.*--detach" \
+        refuses 1 "layout version 26.*reboot.*--detach" \
             nsenter --net="/run/netns/$HOST" timeout 60 "$DFWD" -i "$ID" -c "$CONFIG" &&
         works && come_shut 1 3
 }

@@ -233,7 +233,7 @@ tidy() {
 it "shutdown --detach leaves no redirect veth behind" tidy
 to_tcx() {
     limit tap1 && begin clsact && vport_add 1 && ip -n "$HOST" link | grep -q dfw &&
-        dfwd_end TERM && dfwd_start && filtered 1 && [[ -z $(in_host nft list tables) ]] &&
+        dfwd_end TERM && dfwd_start && filtered 1 && has_redirect_veths 0 &&
         htc filter show dev tap1 ingress | grep -q u32
 }
 [[ -z ${OTHER_PID:-} ]] || it "a start with tcx ends the redirect veth, and keeps the limit" to_tcx
