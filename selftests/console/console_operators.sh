@@ -214,7 +214,8 @@ stale_release() {
 }
 it "so is a quarantine to which a colleague has given another reason" stale_release
 names_monitored() {
-    bob vport set vm1 --mode monitor && fill address 192.0.2.2 && shows vm1 .outcome
+    bob vport set vm1 --mode monitor && view "policy?tab=blocks" && fill address 192.0.2.2 &&
+        shows vm1 .outcome
 }
 it "a block names the VMs that ignore it" names_monitored
 sentences() {
