@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Arenas, which are freed all at once, and the growing lists that live in them. */
 #include <errno.h>
+#include <malloc.h>
 #include <setjmp.h>
 #include <stdalign.h>
 #include <stdint.h>
@@ -121,7 +122,7 @@ static struct arena_block *new_block(size_t capacity)
 	/* calloc, since the pages of a big block come zeroed from the kernel. */
 	if (capacity != HUGE_BLOCK_BYTES)
 		return must_have(calloc(1, bytes));
-	memory = must_have(aligned_alloc(HUGE_PAGE_BYTES, bytes));
+	memory = must_have(memalign(HUGE_PAGE_BYTES, bytes));
 	madvise(memory, bytes, MADV_HUGEPAGE);
 	return memset(memory, 0, bytes);
 }
