@@ -51,7 +51,7 @@ calls() {
                 ((client == server)) || echo "$client $server $port"
             done
         done
-    done | tee -a "$TMP/calls" | on a python3 "$HERE/support/many_calls.py" 40 -
+    done | tee -a "$TMP/calls" | on a python3 "$HERE/support/many_calls.py" 40 - >/dev/null
 }
 clinic_up() {
     local name size tags i n=0

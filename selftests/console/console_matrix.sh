@@ -21,8 +21,13 @@ calls() {
     for call; do
         IFS=: read -r from to port <<<"$call"
         echo "${WEB[$from]:-$from} ${WEB[$to]:-$to} $port"
-    done | on a python3 "$HERE/support/many_calls.py" 121 -
+    done >"$TMP/calls"
+    NR_CALLS=$((${NR_CALLS:-0} + $#))
+    until_true 60 has_called
 }
+has_called() { (($(grep -c '^called' "$TMP/vms") == NR_CALLS)); }
+# The VMs keep running, since addresses lose their tags with the carrier.
+play_vms() { on a python3 "$HERE/support/many_calls.py" 121 - <>"$TMP/calls"; }
 # vport_of NUMBER APP ROLE
 vport_of() { echo "$2-$3 $(many_vports "$1" "$1" | cut -d ' ' -f 2-) --tag app=$2,role=$3"; }
 peer_of() { echo "${APPS[($1 * 17 + 11) % 60]}"; }
@@ -79,6 +84,7 @@ site_up() {
         vport_of $((2 * i + 1)) "${APPS[i]}" web && vport_of $((2 * i + 2)) "${APPS[i]}" db
     done >"$TMP/vports"
     ctl_on a vport apply "$TMP/vports" >"$TMP/out" 2>&1 || because "$(cat "$TMP/out")" || return 1
+    mkfifo "$TMP/calls" && background vms play_vms
     # shellcheck disable=SC2046
     calls $(usual_calls) && until_true 60 has_logged pupils grades
 }

@@ -219,7 +219,7 @@ like_libvirt() {
     hook a stopped end - && hook a release end migrated ||
         because "the hook of the source: $(cat "$TMP/hook.err")" || return 1
     until_true 30 owned_by b || because "the vport belongs to $(owner)" || return 1
-    runs_on b && all_talk second && all_talk first && decided
+    until_true 60 runs_on b && all_talk second && all_talk first && decided
 }
 it "hooks of libvirt: the guest's announcement activates the destination, connections go on" \
     like_libvirt

@@ -4,7 +4,7 @@
 
 VM n calls the VMs 2n and 2n + 1 by TCP, 16 times each, and each accepts. The last connection to
 VM 99 has the most packets. With "-", each line of the input is one call: CLIENT SERVER PORT.
-Numbers above LAST are external.
+It prints a line for each. Numbers above LAST are external. The taps have a carrier while it runs.
 """
 import errno
 import fcntl
@@ -58,6 +58,7 @@ subprocess.run(["ip", "-batch", "-"], check=True, text=True,
 if sys.argv[2:]:
     for line in sys.stdin:
         call(*map(int, line.split()), 40000)
+        print("called", flush=True)
     sys.exit()
 for server in range(2, last + 1):
     client, port = server // 2, PORTS[server % len(PORTS)]

@@ -77,7 +77,11 @@ unhook() {
     on b tc qdisc del dev "$2" clsact 2>/dev/null || :
 }
 no_xdp() { on b ip link set up0 xdpgeneric off; }
-running() { no_xdp && unhook uplinks/up0 up0 && unhook vports/vm1 tap1 && until_true 30 filtered; }
+# dfwd pauses meanwhile, or it would replace the links that are being detached.
+running() {
+    kill -STOP "${DFWD_PIDS[b]}" && no_xdp && unhook uplinks/up0 up0 && unhook vports/vm1 tap1 &&
+        kill -CONT "${DFWD_PIDS[b]}" && until_true 30 filtered
+}
 it "a running dfwd attaches all programs again" running
 # stripped COMMAND..: the command takes a program from the uplink
 stripped() {
