@@ -10,10 +10,11 @@ many_taps() {
 }
 # many_taps_end SPACE: removes the taps in small groups. The kernel waits for grace periods at each
 # device with a tcx link, and holds its lock on all namespaces meanwhile. To remove thousands at
-# once would stop every other user of netlink for minutes.
+# once would stop every other user of netlink for minutes. The guard has a group, too.
 many_taps_end() {
     local group
-    for group in $(ip -n "$1" -N -j link | jq '[.[].group | tonumber] - [0] | unique[]'); do
+    for group in $(ip -n "$1" -N -j link | jq '[.[].group | tonumber | select(. > 0 and . < 1e9)]
+        | unique[]'); do
         ip -n "$1" link del group "$group" || return 1
     done
 }
