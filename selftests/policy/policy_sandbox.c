@@ -313,33 +313,44 @@ static void write_state(FILE *out, const struct compiled *compiled,
 
 enum change_kind { LIST_GROWS, PREFIX_JOINS, VPORT_STARTS, RULES_COME, CHANGE_KINDS };
 
-static int make_change(int place, enum change_kind kind, const struct group_prefix *prefix,
+/* The vports that the tables have. */
+static LIST_OF(struct policy_vport) present;
+
+static struct policy_vport random_vport(struct arena *arena, enum change_kind kind)
+{
+	static const struct policy_tag web = {"app", "web"}, late = {"app", "late"};
+	const struct group_prefix prefix = random_prefix(121 + below(7));
+	struct policy_prefix *owned = arena_new(arena, struct policy_prefix, 1);
+	struct policy_vport vport = {arena_printf(arena, "new%zu", present.nr),
+				     kind == RULES_COME ? &late : &web, .nr_tags = 1};
+
+	*owned = (struct policy_prefix){prefix.address, .bits = (uint8_t)prefix.bits};
+	if (kind == PREFIX_JOINS) {
+		vport.prefixes = owned;
+		vport.nr_prefixes = 1;
+	} else {
+		vport.addresses = &owned->address;
+		vport.nr_addresses = 1;
+	}
+	return vport;
+}
+
+static int make_change(int place, enum change_kind kind, const struct policy_vport *vport,
 		       struct compiled_changes *changes)
 {
-	const struct policy_prefix owned = {prefix->address, .bits = (uint8_t)prefix->bits};
-	struct policy_vport vport = {"new", &(struct policy_tag){"app", "web"}, 1, &prefix->address,
-				     .nr_addresses = 1};
-
 	if (kind == LIST_GROWS)
 		return compiled_follow_list(tables[place], changes);
-	if (kind == RULES_COME) {
-		vport.tags = &(struct policy_tag){"app", "late"};
-		return compiled_extend(tables[place], &vport, 1, NULL, 0, changes);
-	}
-	if (kind == PREFIX_JOINS) {
-		vport.nr_addresses = 0;
-		vport.prefixes = &owned;
-		vport.nr_prefixes = 1;
-	}
+	if (kind == RULES_COME)
+		return compiled_extend(tables[place], vport, 1, present.items, present.nr, changes);
 	return compiled_change_vports(
-		tables[place], &(struct vports_change){.after = &vport, .nr_after = 1}, changes);
+		tables[place], &(struct vports_change){.after = vport, .nr_after = 1}, changes);
 }
 
 /* Returns false once the tables are full. */
-static bool change_both(void)
+static bool change_both(struct arena *arena)
 {
-	const struct group_prefix prefix = random_prefix(121 + below(7));
 	const enum change_kind kind = below(CHANGE_KINDS);
+	const struct policy_vport vport = random_vport(arena, kind);
 	char *states[PLACES];
 	size_t bytes[PLACES];
 	int results[PLACES];
@@ -349,12 +360,14 @@ static bool change_both(void)
 		_cleanup_fclose_ FILE *out = open_memstream(&states[place], &bytes[place]);
 		struct compiled_changes changes;
 
-		results[place] = make_change(place, kind, &prefix, &changes);
+		results[place] = make_change(place, kind, &vport, &changes);
 		if (results[place] == 0)
 			write_state(out, tables[place], &changes);
 		compiled_changes_free(&changes);
 	}
 	address_list_commit(&listed);
+	if (kind == PREFIX_JOINS || kind == VPORT_STARTS)
+		*list_push(arena, &present) = vport;
 	CHECK(results[HERE] == results[THERE]);
 	CHECK(bytes[HERE] == bytes[THERE] && memcmp(states[HERE], states[THERE], bytes[HERE]) == 0);
 	free(states[HERE]);
@@ -381,7 +394,9 @@ static void compare_compilers(void)
 			exit(check_done());
 	}
 	CHECK(tables[HERE]->compiler && !tables[THERE]->compiler);
-	for (int i = 0; i < 10 && change_both(); i++)
+	memset(&present, 0, sizeof(present));
+	*list_push(&arena, &present) = vport;
+	for (int i = 0; i < 10 && change_both(&arena); i++)
 		nr_in_place++;
 	for (int place = 0; place < PLACES; place++) {
 		compiled_free(tables[place]);

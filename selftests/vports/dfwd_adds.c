@@ -145,22 +145,20 @@ static unsigned int del_last(void)
 		      "{}");
 }
 
-/* Returns the least calls of three rounds, since dfwd's ticks add some. */
+/* Adds up each change's least calls in several rounds, since dfwd's ticks add some. */
 static int64_t calls_of_changes(void)
 {
-	int64_t least = INT64_MAX;
+	int64_t deleting = INT64_MAX, adding = INT64_MAX, setting = INT64_MAX;
 
-	for (int round = 0; round < 3; round++) {
-		int64_t sum;
-
+	for (int round = 0; round < 8; round++) {
 		CHECK(del_last() == SHORT);
-		sum = calls;
+		deleting = MIN(deleting, calls);
 		CHECK(add("{\"tags\": {\"role\": \"web\"}}") == SHORT);
-		sum += calls;
+		adding = MIN(adding, calls);
 		CHECK(set(nr_vms, "{\"tags\": {\"role\": \"db\"}}") == SHORT);
-		least = sooner_of(least, sum + calls);
+		setting = MIN(setting, calls);
 	}
-	return least;
+	return deleting + adding + setting;
 }
 
 /* Whether a new vport is refused because VM 1 has this field. */
