@@ -8,6 +8,7 @@
 #include "libdfw/model/state_file.h"
 #include "ops/policy/revisions.h"
 #include "libdfw/pins/view_pins.h"
+#include "policy/language/model.h"
 #include "selftests/cluster/bundles.h"
 #include "selftests/support/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
@@ -553,6 +554,8 @@ static void test_classes_of_all(void)
 		struct compiled *few, *many;
 
 		CHECK(bundle_parse(bundle, &policy, &errors) == 0);
+		/* In their smallest form, these references would be far from the limit. */
+		policy->options.row_form = ROWS_BY_CLASS;
 		few = compile_crowd(policy, 10);
 		many = compile_crowd(policy, 1400);
 		CHECK(few->closed.nr == 0 && many->closed.nr == 1);

@@ -651,9 +651,12 @@ static long call_bpf(int command, void *attr, size_t bytes)
 
 	if (bytes > sizeof(copy))
 		return -E2BIG;
+	/* It may end a thread that stands for a process, which would then keep the lock. */
+	if (call_fails(command))
+		return -ENOMEM;
 	memcpy(&copy, attr, bytes);
 	kernel_lock();
-	r = call_fails(command) ? -ENOMEM : bpf(command, &copy);
+	r = bpf(command, &copy);
 	kernel_unlock();
 	memcpy(attr, &copy, bytes);
 	return r;
