@@ -232,8 +232,8 @@ static bool is_refused(const char *command)
 
 static void empty_group(const char *group)
 {
-	_cleanup_free_ char *arguments =
-		host_text("'name':'%s','members':[],'replace':true,'force':['lockout']", group);
+	_cleanup_free_ char *arguments = host_text(
+		"'name':'%s','members':[],'replace':true,'force':['lockout','lost-denial']", group);
 
 	CHECK(say(call("group-add", arguments)));
 }
@@ -244,7 +244,7 @@ static void set_up(const struct site *site)
 
 	on(0);
 	CHECK(writes(POLICY_FILE, site->policy) &&
-	      does("policy apply --force=lockout " POLICY_FILE " --wait"));
+	      does("policy apply --force=lockout --force=lost-denial " POLICY_FILE " --wait"));
 	for (size_t i = 0; i < ARRAY_SIZE(groups); i++)
 		empty_group(groups[i]);
 	CHECK(say(call("machine-apply", "'force':['lockout'],'machines':[{'name':'pc','network':'',"
