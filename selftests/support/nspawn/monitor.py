@@ -22,7 +22,6 @@ all connections a last time, and prints "now GUEST filtered", "open" or "blocked
 import argparse
 import contextlib
 import ctypes
-import itertools
 import os
 import signal
 import socket
@@ -34,7 +33,8 @@ import traceback
 
 ALLOWED, FORBIDDEN = 5432, 22
 CROWD_PORTS = range(10000, 30000)  # below the ephemeral ones
-# Taken in turn. The flow history misses a flow whose ports are used again at once, and says so.
+# Taken by the clock, 25 a second, so that no monitor repeats a port of the one before. The flow
+# history misses a flow whose ports are used again at once, and `status` says so.
 PROBE_PORTS = range(30000, 32000)
 CROWD_SOCKETS = 200  # so many connections of a crowd keep their sockets
 TCP_REPAIR = 19
@@ -142,7 +142,6 @@ class Path:
     def __init__(self, client, server, family):
         self.client, self.server, self.family = client, server, family
         self.name = f"{client.name} to {server.name}, {family}"
-        self.probe_ports = itertools.cycle(PROBE_PORTS)
 
     @contextlib.contextmanager
     def connection(self):
@@ -182,7 +181,7 @@ class Path:
             with self.client.socket(self.family, "UDP") as udp, contextlib.suppress(OSError):
                 udp.sendto(b"x", socket.MSG_DONTWAIT, target)
             tcp.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
-            tcp.bind(("", next(self.probe_ports)))
+            tcp.bind(("", PROBE_PORTS[int(25 * time.monotonic()) % len(PROBE_PORTS)]))
             tcp.setblocking(False)
             tcp.connect_ex(target)
             time.sleep(0.05)
