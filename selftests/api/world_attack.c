@@ -104,6 +104,8 @@ static bool uses_ipam;	    /* the follower of Proxmox VE has addresses=ipam */
 static const char *const unequal_keys =
 	"time first last since until applied_at took_us rate_bps left_s age_ms idle_ms expires_ms "
 	"last_hit_ms since_ms held_ms adopts_s uuid traffic_since newest "
+	/* the time of the last change to a VM's record */
+	"version "
 	/* a report's page has times, and is written from the other fields */
 	"html "
 	/* whether some VM outside the report learns its addresses */
