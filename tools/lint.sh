@@ -21,7 +21,7 @@ CHECKS=(format columns prose plain layers tidy sparse shell man packages first-l
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
-TIDY_TESTS='selftests/!(bench|conformance|data|fuzz|support)/!(bpf_*).c'
+TIDY_TESTS='selftests/!(bench|conformance|data|fuzz|support|*/*)/!(bpf_*|*/*).c'
 FAILED=0
 OUT=$(mktemp /tmp/dfw-lint.XXXXXX)
 trap 'rm -f "$OUT"' EXIT

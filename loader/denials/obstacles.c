@@ -241,7 +241,7 @@ bool obstacles_among(struct obstacle_search *search, const struct rule_list *all
 		/* This spares most changes the evaluation of any operand. */
 		if (!rule_pairs_covers_traffic((*allowance)->traffic, denial->traffic))
 			continue;
-		for (enum dfw_direction direction = 0; direction < DFW_DIRECTIONS; direction++)
+		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
 			if (find_denied_ends(search, denial, direction) &&
 			    find_overlap(search, *allowance, denial, direction) == OVERLAP_ALL)
 				return true;

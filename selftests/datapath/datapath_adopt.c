@@ -81,7 +81,8 @@ static void note_own_segment(const context_t *skb, bool by_vm, int action)
 	const uint8_t *tcp = skb->bytes + 34;
 
 	for_vm = (struct tcp_fields){};
-	if (action != (by_vm ? TC_ACT_REDIRECT : TC_ACT_UNSPEC) || memcmp(skb->bytes, vm.mac, 6))
+	if (action != (by_vm ? TC_ACT_REDIRECT : TC_ACT_UNSPEC) ||
+	    memcmp(skb->bytes, vm.mac, 6) != 0)
 		return;
 	for_vm = (struct tcp_fields){
 		.source = get16(tcp), .destination = get16(tcp + 2), .flags = tcp[13]};

@@ -99,7 +99,7 @@ static bool reaches_only(int address, const char *wanted)
 	EACH_HOST (h) {
 		const char *ports = "";
 
-		for (uint16_t port = WEB; port <= BY_NAME; port++)
+		for (int port = WEB; port <= BY_NAME; port++)
 			if (probe_accepts(h, address, port))
 				ports = text("%s%s%d", ports, ports[0] ? " " : "", port);
 		if (streq(ports, wanted))

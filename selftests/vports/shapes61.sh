@@ -16,7 +16,7 @@ ovs_fetch || skip_all "cannot fetch Open vSwitch"
 cc -O1 -o "$TMP/probe" "$HERE/support/probe.c" || exit 1
 echo "${DFW_SHAPES:-}" >"$TMP/chosen"
 
-PROGRAMS=(bash bridge ethtool gojq ip mountpoint nft nsenter sysctl tc "$DFWD" "$DFWCTL"
+PROGRAMS=(bash bridge ethtool gojq ip mountpoint nft nsenter setpriv sysctl tc "$DFWD" "$DFWCTL"
     "$TMP/probe" "$BUILD/dfw-follow" "$OVS"/ovs*)
 MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb macvtap nft_chain_nat
     nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat nft_reject_inet openvswitch sch_htb
@@ -25,6 +25,7 @@ MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb ma
 [[ ${DFW_GUEST_KERNEL:-6.1} != 6.1 ]] || MODULES+=(nft_objref)
 FILES=("$HERE/support/lib.sh:/dfw/selftests/support/lib.sh"
     "$HERE/support/shapes_lib.sh:/dfw/selftests/support/shapes_lib.sh"
+    "$ROOT/loader/dfw-guard-ovs.service.in:/dfw/loader/dfw-guard-ovs.service.in"
     "$TMP/chosen:/dfw/chosen" "$OVS/vswitch.ovsschema:/bin/vswitch.ovsschema")
 # The uplink's XDP program needs libxdp's dispatcher.
 for file in /usr/lib/*/bpf/xdp-dispatcher.o; do
