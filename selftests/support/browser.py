@@ -21,6 +21,7 @@ FOLDER keeps the profile. The browser is controlled through pipes, so that no po
 import base64
 import json
 import os
+import select
 import signal
 import subprocess
 import sys
@@ -29,6 +30,7 @@ import time
 COMMAND = """exec chromium --headless=new %s --disable-gpu --disable-dev-shm-usage \
     --no-first-run --disable-background-networking --disable-component-update --disable-sync \
     --remote-debugging-pipe --window-size=1280,760 --user-data-dir="$1" about:blank 3<&%d 4>&%d"""
+SILENCE = 90  # seconds after which a call counts as lost
 KEYS = {"Backspace": 8, "Tab": 9, "Enter": 13, "Escape": 27, "PageDown": 34, "End": 35,
         "ArrowUp": 38, "ArrowRight": 39, "ArrowDown": 40}
 MIDDLE = """(element => {
@@ -83,6 +85,10 @@ class Browser:
         number = self.send(method, **params)
         while True:
             while b"\0" not in self.rest:
+                if not select.select([self.inn], [], [], SILENCE)[0]:
+                    if method == "Runtime.evaluate":  # until() asks again
+                        return {"result": {}}
+                    sys.exit(f"{method}: the browser does not answer")
                 more = os.read(self.inn, 1 << 20)
                 if not more:
                     sys.exit("the browser has ended")
