@@ -89,7 +89,14 @@ grow() {
         ctl_on "${HOSTS[i]}" vport apply "$TMP/vports$i" >"$TMP/out" 2>&1 ||
             because "$(tail -n 3 "$TMP/out")" || return 1
     done
-    until_true 300 listed $(($1 + 12)) && on a python3 "$HERE/support/many_calls.py" "$2"
+    until_true 300 listed $(($1 + 12)) && vms_call "$2"
+}
+# The VMs keep running, since addresses lose their tags with the carrier.
+vms_call() {
+    [[ -z ${VMS:-} ]] || { kill "$VMS" && wait "$VMS"; }
+    background vms on a python3 "$HERE/support/many_calls.py" "$1" stay
+    VMS=$LAST
+    until_true 120 grep -q called "$TMP/vms"
 }
 listed() { [[ $(ask vport-list '{}' | jq length) == "$1" ]]; }
 TOKEN=$(ctl_on a token add script --role viewer)

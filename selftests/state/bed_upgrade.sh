@@ -84,7 +84,8 @@ upgrades() {
     local host
     declares "^warning: .: dfw-.* of instance 'default' (does not run|ended before|runs but)"
     # dpkg restarts dfwd a moment before dfwsyncd.
-    declares '^warning: .*dfwsyncd and dfwd have different versions'
+    declares '^warning: .*dfwsyncd and dfwd have different versions' \
+        '^warning: .: dfwd: there is no command "link-machines"'
     for host in b a c; do
         host_install $host &&
             each_host holds '[.hosts[].state] == ["alive", "alive", "alive"]' cluster status &&

@@ -1,14 +1,16 @@
 #!/usr/bin/env python3
 # SPDX-License-Identifier: GPL-2.0
-"""many_calls.py LAST [-]: plays the VMs behind the taps p1 to pLAST of many_lib.sh.
+"""many_calls.py LAST [- | stay]: plays the VMs behind the taps p1 to pLAST of many_lib.sh.
 
 VM n calls the VMs 2n and 2n + 1 by TCP, 16 times each, and each accepts. The last connection to
 VM 99 has the most packets. With "-", each line of the input is one call: CLIENT SERVER PORT.
-It prints a line for each. Numbers above LAST are external. The taps have a carrier while it runs.
+It prints a line for each. Numbers above LAST are external. The taps have a carrier while it runs;
+with "stay", it prints a line after its calls, and runs on.
 """
 import errno
 import fcntl
 import os
+import signal
 import socket
 import struct
 import subprocess
@@ -55,7 +57,7 @@ for number in range(1, last + 1):
     fcntl.ioctl(taps[number], TUNSETIFF, struct.pack("16sH22x", b"p%d" % number, TAP))
 subprocess.run(["ip", "-batch", "-"], check=True, text=True,
                input="".join(f"link set p{n} up\n" for n in taps))
-if sys.argv[2:]:
+if sys.argv[2:] == ["-"]:
     for line in sys.stdin:
         call(*map(int, line.split()), 40000)
         print("called", flush=True)
@@ -66,3 +68,6 @@ for server in range(2, last + 1):
         call(client, server, port, source)
     for _ in range(2000 if server == 99 else 0):
         send(client, server, (source, port), ACK, (2, 2))
+if sys.argv[2:] == ["stay"]:
+    print("called", flush=True)
+    signal.pause()
