@@ -4,6 +4,7 @@
 They are asked of 1,000 and of 10,000 VMs, beside the first apply of OVN's central daemons. The
 "mixed" estate has another shape, and is only compared with its own smaller size."""
 import argparse
+import os
 import random
 import statistics
 import subprocess
@@ -97,12 +98,14 @@ def mixed_estate(applications: int) -> Files:
 
 
 def cost_of(command: list[str], folder: str) -> Cost:
-    """GNU time is the command's parent, since a child inherits its parent's peak of memory."""
-    with tempfile.NamedTemporaryFile("r") as used:
-        subprocess.run(["time", "-f", "%U %S %M", "-o", used.name, *command], cwd=folder,
-                       stdout=subprocess.DEVNULL, check=True)
-        user, system, kilobytes = map(float, used.read().split())
-    return Cost(1000 * (user + system), kilobytes / 1024)
+    """GNU time gives the memory, since a child of this process would inherit its peak."""
+    with tempfile.NamedTemporaryFile("r") as peak:
+        child = subprocess.Popen(["time", "-f", "%M", "-o", peak.name, *command], cwd=folder,
+                                 stdout=subprocess.DEVNULL)
+        _, child.returncode, use = os.wait4(child.pid, 0)
+        if child.returncode:
+            raise RuntimeError(f"{' '.join(command)} has failed")
+        return Cost(1000 * (use.ru_utime + use.ru_stime), int(peak.read()) / 1024)
 
 
 def ask(words: str, folder: str) -> Cost:
