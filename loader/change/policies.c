@@ -868,6 +868,7 @@ static int read_active_policy(struct policies *policies)
 	_cleanup_arena_ struct arena arena = {};
 	struct policy_generation saved = generation_initial(&arena);
 	struct policy_errors errors = {};
+	struct policy *policy = NULL;
 	int r;
 
 	if (policies->store.active)
@@ -879,11 +880,11 @@ static int read_active_policy(struct policies *policies)
 	if (r == 0)
 		resume_confirm(policies, &arena, &saved);
 	if (r == 0)
-		r = parse_decided(policies, &saved, false, &policies->realised->policy, &errors);
+		r = parse_decided(policies, &saved, false, &policy, &errors);
 	if (r == 0) {
-		withheld_labels_reveal(policies->realised, policies->realised->policy);
-		durations_select(&policies->durations, policies->instance,
-				 policies->realised->policy);
+		policy_free(realised_swap_policy(policies->realised, policy));
+		withheld_labels_reveal(policies->realised, policy);
+		durations_select(&policies->durations, policies->instance, policy);
 	}
 	if (r == 0 && saved.object)
 		snprintf(policies->realised->policy_object,
