@@ -72,7 +72,7 @@ at_boot() {
         in_host nft -f "$STATE/guard.nft"
 }
 warns_of() {
-    has_gap() { ctl status 2>&1 | tr -s ' \n' ' ' | grep -q "denies more.*$1"; }
+    has_gap() { ctl status 2>&1 | grep -q "rule $1 denies more"; }
     until_true 30 has_gap "$1" || because "$(ctl status)"
 }
 by_name() {
