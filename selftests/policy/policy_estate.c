@@ -385,11 +385,11 @@ int main(int argc, char **argv)
 		CHECK(nr < 8 || (totals.partitions > 0 && totals.exceptions > 0));
 		CHECK(nr < 8 || totals.extended > 4 * totals.compiled_again);
 	}
-	TEST("in an estate of four times the size, a rule set takes less than twice the memory")
+	TEST("5,000 VMs on a host compile, and a rule set takes less than twice that of 1,000")
 	{
 		const size_t small = bytes_of_a_ruleset(1000, ROWS_SMALLEST);
 
-		CHECK(bytes_of_a_ruleset(4000, ROWS_SMALLEST) < 2 * small);
+		CHECK(bytes_of_a_ruleset(5000, ROWS_SMALLEST) < 2 * small);
 		CHECK(bytes_of_a_ruleset(1000, ROWS_BY_CLASS) > 4 * small);
 	}
 	return check_done();
