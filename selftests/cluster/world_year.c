@@ -54,6 +54,7 @@ static struct {
 static bool cut[HOSTS + SPARES][HOSTS + SPARES];
 static bool troubled[HOSTS]; /* a fault has hit it since all was green */
 static bool full[HOSTS];     /* its disk */
+static bool any_was_full;
 static int64_t clock_error_s[HOSTS];
 static int64_t contact_ms[HOSTS][HOSTS]; /* since when two hosts work and reach each other */
 static int cloned = -1;			 /* the host whose copy runs on the spare machine */
@@ -304,13 +305,15 @@ static bool any_reports(const char *name)
 }
 
 /* The host's own devices are virtual here, so dfw takes them for VMs without a vport. And a loss of
- * flows, or of their records in a crash, is reported for longer than a story waits. */
+ * flows, or of their records in a crash or on a full disk, is reported for longer than a story
+ * waits. */
 static bool is_no_fault(const json_t *problem)
 {
 	if (strcmp(json_text(problem, "name"), "unguarded") == 0)
 		return strncmp(json_text(problem, "subject"), "vm", 2) != 0;
 	if (strcmp(json_text(problem, "name"), "records-lost") == 0)
-		return strstr(json_text(problem, "text"), "has crashed");
+		return strstr(json_text(problem, "text"), "has crashed") ||
+		       (any_was_full && strstr(json_text(problem, "text"), "names the gaps"));
 	return strcmp(json_text(problem, "name"), "flows-lost") == 0;
 }
 
@@ -704,7 +707,7 @@ static bool fill_disk(struct cast cast)
 	if (hosts[cast.host].off)
 		return false;
 	on(cast.host);
-	ground.fill_disk(full[cast.host] = troubled[cast.host] = true);
+	ground.fill_disk(full[cast.host] = troubled[cast.host] = any_was_full = true);
 	note_contacts(-1);
 	return true;
 }
