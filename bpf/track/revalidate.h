@@ -247,7 +247,7 @@ static __always_inline bool flow_awaits_rules(const struct packet *p, const stru
 					      const struct dfw_vport_config *config,
 					      const struct dfw_rule_info *info)
 {
-	const bool was_decided_here = flow->generation || flow->revision;
+	const bool was_decided_here = dfw_flow_has_verdict(flow);
 
 	if (info->flags & DFW_RULE_BUILT_IN)
 		return false;

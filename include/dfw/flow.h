@@ -296,6 +296,13 @@ DFW_INLINE _Bool dfw_flow_is_half_open(const struct dfw_flow *flow)
 	return flow->kind > DFW_KIND_ENDED;
 }
 
+/* Have this host's rules decided the flow? While only followers have made rules, the generation is
+ * 0. */
+DFW_INLINE _Bool dfw_flow_has_verdict(const struct dfw_flow *flow)
+{
+	return flow->generation || flow->revision;
+}
+
 /* Returns the flow's age in centiseconds. The clock is coarse, so a flow may seem to begin after
  * `now_ns`; its age is then 0. */
 DFW_INLINE __s64 dfw_flow_age_cs(const struct dfw_flow *flow, __u64 now_ns)
@@ -310,7 +317,7 @@ DFW_INLINE __s64 dfw_flow_age_cs(const struct dfw_flow *flow, __u64 now_ns)
 /* Has dfwd stopped the flow's packets, by DFW_SWEEP_SUSPEND? */
 DFW_INLINE int dfw_flow_is_suspended(const struct dfw_flow *flow)
 {
-	return flow->rule_slot == DFW_SUSPENDED_SLOT && !flow->generation && !flow->revision;
+	return flow->rule_slot == DFW_SUSPENDED_SLOT && !dfw_flow_has_verdict(flow);
 }
 
 /* Returns the service port of the flow's helper. For an expected flow this is the port of its

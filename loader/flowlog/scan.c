@@ -39,7 +39,7 @@ struct scanned_vport {
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
 	/* flows that began after the last scan's cutoff, left for the next */
 	int64_t early;
-	int64_t refused; /* flows that were removed for their server name; they count as drops */
+	int64_t told; /* new flows that no scan will find, but an event has told of */
 	struct logged_flows flows;
 	bool has_copies; /* flows have come from another host since the last scan */
 	struct aggregate *nameless;
@@ -84,7 +84,7 @@ static bool has_begun_here(const struct vport_scan *vport_scan, const struct dfw
 		return false;
 	if (created_ns > (int64_t)vport->arrived_ns)
 		return true;
-	return !resyncs && flow->generation && vport_scan->counted < vport_scan->due;
+	return !resyncs && dfw_flow_has_verdict(flow) && vport_scan->counted < vport_scan->due;
 }
 
 /* Whether the record is about this flow, and not about an earlier one with its key. */
@@ -135,7 +135,7 @@ static bool take_flow_news(struct vport_scan *vport_scan, const struct dfw_flow_
 		/* The record is ahead if the event of a merge has overtaken this reading. */
 		now.bytes = MAX(now.bytes, before->bytes);
 		/* A copy without a verdict has had no packet here: it has grown by a later copy. */
-		if (!before->is_copy || flow->generation)
+		if (!before->is_copy || dfw_flow_has_verdict(flow))
 			news->bytes = now.bytes - before->bytes;
 		if (before->state == LOGGED_COPIED && !news->bytes)
 			now.state = LOGGED_COPIED;
@@ -502,10 +502,10 @@ static void end_logging(struct vport_scan *vport_scan)
 	 * so that it picks up the flows that were carried over. */
 	if (vport_scan->early)
 		scanned->passed--;
-	if (open > vport_scan->early + scanned->refused)
+	if (open > vport_scan->early + scanned->told)
 		vport_scan->scan->batch->losses[LOSS_UNSEEN] +=
-			open - vport_scan->early - scanned->refused;
-	scanned->refused = 0;
+			open - vport_scan->early - scanned->told;
+	scanned->told = 0;
 	if (!vport_scan->unremembered)
 		return;
 	vport_scan->scan->batch->losses[LOSS_EVENTS] += vport_scan->unremembered;
@@ -605,6 +605,13 @@ void scan_leaving_vport(struct scan *scan, const struct vport *vport)
 
 /* ---- Events ---------------------------------------------------------------------------------- */
 
+/* Such a flow is removed, and counts as a drop. */
+static bool is_refused_for_name(const struct dfw_event *event)
+{
+	return event->reason == DFW_REASON_NO_SERVER_NAME ||
+	       event->reason == DFW_REASON_OTHER_SERVER_NAME;
+}
+
 /* Whether the event reports a flow's first packet that the rules have denied. In monitor mode such
  * a packet creates a flow, which the scan finds. */
 static bool denies_start(const struct dfw_event *event)
@@ -619,11 +626,8 @@ static bool denies_start(const struct dfw_event *event)
 	case DFW_REASON_REJECT_SILENT:
 		return event->key.protocol != IPPROTO_TCP || event->server_name ||
 		       (event->tcp_flags & (TH_SYN | TH_ACK)) == TH_SYN;
-	case DFW_REASON_NO_SERVER_NAME:
-	case DFW_REASON_OTHER_SERVER_NAME:
-		return true;
 	default:
-		return false;
+		return is_refused_for_name(event);
 	}
 }
 
@@ -661,9 +665,8 @@ bool scan_take_drop(struct scan *scan, const struct event_view *view)
 	scan->batch->losses[LOSS_UNSAMPLED] += event->suppressed;
 	if (!scanned || (view->packet && is_icmp_response(view->packet)))
 		return false;
-	if (event->reason == DFW_REASON_NO_SERVER_NAME ||
-	    event->reason == DFW_REASON_OTHER_SERVER_NAME)
-		scanned->refused++;
+	if (is_refused_for_name(event))
+		scanned->told++;
 	drop.seen = (struct sighting){.vport = scanned->vport,
 				      .flow = &event->key,
 				      .key = {.rule = event->rule,
@@ -682,7 +685,22 @@ bool scan_take_drop(struct scan *scan, const struct event_view *view)
 	return true;
 }
 
-/* A flow that no scan has read yet counts as unseen instead. */
+/* Whether an ended flow without a record has begun here since the last scan. A scan that is under
+ * way may have counted it all the same, if the vport is too crowded for a record. */
+static bool has_missed_all_scans(const struct scan *scan, const struct scanned_vport *scanned,
+				 const struct dfw_event *event)
+{
+	const int64_t age_cs = (int64_t)event->age_cs_high << 32 | event->age_cs;
+	const int64_t created_ns =
+		((int64_t)dfw_centiseconds(event->time_ns) - age_cs) * (int64_t)DFW_NS_PER_CS;
+
+	if (scan->vport_scan && scan->vport_scan->scanned == scanned &&
+	    scanned->flows.nr >= CROWDED_FLOWS)
+		return false;
+	return created_ns >= (int64_t)scanned->since_ns &&
+	       created_ns > (int64_t)scanned->vport->arrived_ns && !is_refused_for_name(event);
+}
+
 bool scan_take_end(struct scan *scan, const struct event_view *view)
 {
 	const struct dfw_event *event = view->event;
@@ -691,11 +709,13 @@ bool scan_take_end(struct scan *scan, const struct event_view *view)
 	const uint8_t direction = event->initiator & 1;
 	struct seen_event end = {.scan = scan};
 	struct logged_flow *logged;
+	bool is_new;
 
 	if (!scanned || event->reason == DFW_REASON_PASSED)
 		return false;
 	logged = logged_flows_find(&scanned->flows, logged_flow_id(scan->salt, &event->key));
-	if (!logged || logged->state == LOGGED_UNREAD || bytes <= logged->bytes)
+	is_new = !logged && has_missed_all_scans(scan, scanned, event);
+	if (!is_new && (!logged || logged->state == LOGGED_UNREAD || bytes <= logged->bytes))
 		return false;
 	end.seen = (struct sighting){
 		.vport = scanned->vport,
@@ -709,9 +729,13 @@ bool scan_take_end(struct scan *scan, const struct event_view *view)
 			.answered = event->packets[DFW_REPLY] > 0},
 		.first = view->time_us / 1000000,
 		.last = view->time_us / 1000000,
-		.bytes = (int64_t)(bytes - logged->bytes),
+		.flows = is_new,
+		.bytes = (int64_t)(bytes - (is_new ? 0 : logged->bytes)),
 		.nameless = &scanned->nameless};
-	logged->bytes = bytes;
+	if (is_new)
+		scanned->told++;
+	else
+		logged->bytes = bytes;
 	if (arena_try(add_seen_event, &end) < 0)
 		scan->batch->losses[LOSS_UNWRITTEN]++;
 	return true;

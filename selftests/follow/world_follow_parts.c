@@ -90,6 +90,30 @@ static bool operator_does(const char *command, const char *policy)
 	return writes(POLICY_FILE, policy) && does(text("policy %s " POLICY_FILE, command));
 }
 
+static void begin_guests_move(int to)
+{
+	on(to);
+	host->taps[1] = kernel_add_device("tap101i0");
+	poll(NULL, 0, 3000);
+}
+
+static void end_guests_move(int from, int to)
+{
+	on(from);
+	unplug();
+	CHECK(rename(text("%s/pve/nodes/h%d/qemu-server/101.conf", hosts[0].folder, from),
+		     text("%s/pve/nodes/h%d/qemu-server/101.conf", hosts[0].folder, to)) == 0);
+	poll(NULL, 0, 3000);
+	on(to);
+}
+
+/* Moves guest 1 as Proxmox VE does, which waits for nobody. */
+static void move_guest(int from, int to)
+{
+	begin_guests_move(to);
+	end_guests_move(from, to);
+}
+
 static void test_independence(void)
 {
 	TEST("followers enforce their parts in a cluster without a policy, and make no generation")
@@ -104,6 +128,22 @@ static void test_independence(void)
 		CHECK(shows("-j policy history", "[]") &&
 		      shows("policy show", "/dfw-follow/proxmox"));
 		CHECK(dfwd_restarts() && has_port(2, 7000) && soon_shows("status", ""));
+	}
+	TEST("the flow history there has what a VM sends before its migration is complete")
+	{
+		struct conversation c = {.vm = 1, .peer = 21, .vm_port = 7000};
+
+		on(1);
+		CHECK(handshake(&c));
+		begin_guests_move(2);
+		CHECK(segment(&c, false, TH_ACK, 0) && segment(&c, true, TH_ACK, 900));
+		CHECK(handshake(&(struct conversation){.vm = 1, .peer = 22, .vm_port = 7000}));
+		end_guests_move(1, 2);
+		CHECK(shows("-j flow history --addr 10.77.0.22", "{'rows':[{'flows':1}]}"));
+		CHECK(shows("-j flow history --addr 10.77.0.21",
+			    "{'rows':[{'flows':1,'bytes':1100}]}"));
+		move_guest(2, 1);
+		CHECK(does("migrate activate g1"));
 	}
 	TEST("an edit holds while the writer is away")
 	{
@@ -234,20 +274,6 @@ static void test_views(void)
 		poll(NULL, 0, 3000);
 		CHECK(soon_shows("status", ""));
 	}
-}
-
-/* Moves guest 1 as Proxmox VE does, which waits for nobody. */
-static void move_guest(int from, int to)
-{
-	on(to);
-	host->taps[1] = kernel_add_device("tap101i0");
-	poll(NULL, 0, 3000);
-	on(from);
-	unplug();
-	CHECK(rename(text("%s/pve/nodes/h%d/qemu-server/101.conf", hosts[0].folder, from),
-		     text("%s/pve/nodes/h%d/qemu-server/101.conf", hosts[0].folder, to)) == 0);
-	poll(NULL, 0, 3000);
-	on(to);
 }
 
 /* The ends will repeat the dropped segments. */

@@ -537,8 +537,10 @@ static void test_limits(void)
 {
 	TEST("flows that come and go between two scans are counted")
 	{
+		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005};
+
 		passes_seconds(1);
-		CHECK(is_called(20, 3, 9005) && does("flow kill --local --port 9005"));
+		CHECK(calls(&c) && segment(&c, false, TH_RST | TH_ACK, 0) && calls(&c));
 		CHECK(shows("flow history --local --since 1m",
 			    "h2: 1 flows ended before they were read"));
 	}
@@ -717,6 +719,19 @@ static void test_gaps(void)
 		CHECK(datagram(&c, false, 972));
 		CHECK(does("flow kill --vport vm2 --port 9202"));
 		CHECK(has_rows("--port 9202", "{'flows':1,'bytes':1072}"));
+	}
+	TEST("so has one that a command or a quarantine ends before any scan")
+	{
+		struct conversation c = {.vm = 2, .peer = 20, .vm_port = 9203};
+
+		passes_days(1);
+		on(1);
+		CHECK(datagram(&c, true, 8) && does("flow kill --vport vm2 --port 9203"));
+		CHECK(has_rows("--port 9203", "{'flows':1,'bytes':36}"));
+		c.vm_port = 9204;
+		CHECK(handshake(&c) && does("quarantine vm2") && !goes_on(&c));
+		CHECK(has_rows("--port 9204", "{'flows':1}") && does("unquarantine vm2"));
+		CHECK(has_gaps("--since 1h", ""));
 	}
 	TEST("a flow log that was deleted or shortened begins later")
 	{
