@@ -169,6 +169,7 @@ static void remove_unequal(json_t *json)
 
 		mask_after(inner, "return to ", "0123456789");
 		mask_after(inner, "policy generation ", "0123456789");
+		mask_after(inner, "since generation ", "0123456789");
 		/* a time of the simulated clock, such as the end of a rule with `for` */
 		mask_after(inner, "2027-01-", "0123456789: ");
 		if (streq(key, "who"))

@@ -8,6 +8,7 @@
 #include "ops/report/report.h"
 #include "ops/trace/trace.h"
 #include "libdfw/pins/event_records.h"
+#include "libdfw/store/vports.h"
 #include "server/access/redact.h"
 #include "common/base/sorted.h"
 #include "ops/policy/rules.h"
@@ -224,10 +225,21 @@ static void rewrite_page(const struct scope *scope, struct arena *arena,
 		report->html = report_page(arena, report);
 }
 
-/* Removes the name of the policy's main file from an audit log entry. */
-static void hide_main_file(struct audit_entry *entry)
+/* Removes the name of the policy's main file from an audit log entry. A request has a VM's id in
+ * place of its name if a stranger's VM has that name too, so the name is put back. */
+static void rewrite_audit_entry(const struct scope *scope, struct arena *arena,
+				struct audit_entry *entry)
 {
+	const char *name = json_text_or(entry->arguments, "name", "");
+	const struct vm_nics nics = store_nics_named(*name ? scope->db : NULL, arena, name);
+
 	json_object_del(entry->arguments, "main");
+	list_for_each (nic, &nics) {
+		if (!streq(nic->vm_id, name) || !scope_has_vport(scope, nic->vport))
+			continue;
+		json_object_set_new(entry->arguments, "name", json_string(nic->vm));
+		return;
+	}
 }
 
 /* Replaces a daemon's error message, if there is one, since it may name other tenants' objects. */
@@ -283,7 +295,7 @@ static void rewrite_for_tenant(const struct scope *scope, const struct value_typ
 	else if (type == &type_active_rule)
 		inherited_rewrite(scope, arena, value);
 	else if (type == &type_audit_entry)
-		hide_main_file(value);
+		rewrite_audit_entry(scope, arena, value);
 	else if (type == &type_segmentation_report)
 		rewrite_page(scope, arena, value);
 	else if (type == &type_revision_origin)
