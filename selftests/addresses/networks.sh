@@ -31,7 +31,7 @@ default in drop
 default out allow
 tier all {
     web-db: allow in from web to db service tcp 7000
-    by-prefix: allow in from 10.77.0.0/30 to db service tcp 7001
+    by-prefix: allow in from 10.77.0.0/24 to db service tcp 7001
     ${1:-}
 }
 tier beta applied-to network beta { own: allow in from any-vport service tcp 7002 }

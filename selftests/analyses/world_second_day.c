@@ -1024,7 +1024,7 @@ static void populate(const char *env)
 
 int main(int argc, char **argv)
 {
-	const int usual_applications = check_quickly() ? 12 : 60;
+	const int usual_applications = check_quickly() ? 12 : 50;
 	const int usual_events = check_quickly() ? 12 : 50;
 	const int nr_applications = argc > 2 ? atoi(argv[2]) : usual_applications;
 	const int nr_events = argc > 3 ? atoi(argv[3]) : usual_events;

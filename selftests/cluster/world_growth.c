@@ -77,6 +77,7 @@ static bool churns(void)
 	done &= runs(host_text("unblock 198.51.100.%d", round));
 	done &= runs(host_text("token revoke t%03d", round));
 	done &= runs(host_text("vport del v%03d", round));
+	done &= runs(host_text("vm forget v%03d", round));
 	return done;
 }
 
@@ -152,15 +153,16 @@ static void test_checkpoints(void)
 	}
 }
 
-/* Adds and deletes vports, waits until the hosts have released their state, and measures. */
+/* Adds and deletes vports, waits until the hosts have released their state, and measures. The VMs
+ * of the first batch return in the second, since a new one takes an entry of the cluster log. */
 static size_t heap_after_vports(int batch)
 {
 	for (int i = 1; i <= VPORTS_PER_BATCH; i++) {
-		CHECK(runs(host_text("vport add b%1$d-%2$d --ip 10.79.%1$d.%2$d --mac "
-				     "02:00:00:02:%1$02x:%2$02x --tag run=%1$d-%2$d",
-				     batch, i)));
+		CHECK(runs(host_text("vport add b%2$d --ip 10.79.%1$d.%2$d --mac "
+				     "02:00:00:02:00:%2$02x %3$s",
+				     batch, i, batch ? "" : "--tag run=1")));
 		poll(NULL, 0, 300);
-		CHECK(runs(host_text("vport del b%d-%d", batch, i)));
+		CHECK(runs(host_text("vport del b%d", i)));
 	}
 	poll(NULL, 0, RELEASE_MS);
 	printf("# batch %d of vports: heap %zu KiB\n", batch, heap_in_use() >> 10);

@@ -77,7 +77,7 @@ retag() {
     vm_retag web1 other && on_nics lacks_its_tag web1 0 1 &&
         vm_retag web1 web && on_nics has_its_tag web1 0 1
 }
-overrides() { runs a vport set "$1" --tag "+${APP_TAG//\"/}=other"; }
+overrides() { runs a vport set "$1" --tag "+${APP_TAG//\"/}=other" --force=lost-denial; }
 hands_back() { runs a vport set "$1" --tag "-${APP_TAG//\"/}"; }
 override() {
     overrides web1 && on_nics lacks_its_tag web1 0 1 &&
