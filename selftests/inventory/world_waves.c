@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
 /*
  * A random estate of NSX is imported, and moves into a cluster by waves: with early copies,
- * fallbacks, unannounced guests, further imports and restarts. Its guests get other names, and come
- * by `vport add`, `vport apply`, libvirt or Proxmox VE. After each step:
+ * fallbacks, unannounced guests, further imports, restarts, and hosts that are away or restored.
+ * Its guests get other names, and come by `vport add`, `vport apply`, libvirt or Proxmox VE. After
+ * each step:
  *
  *   - At each guest that runs, packets from and to all VMs get the verdict of NSX's evaluator.
  *   - An unannounced guest passes nothing, and only then does `status` report a machine.
@@ -29,6 +30,7 @@
 #define INVENTORY "/etc/dfw/vms.json"
 #define MOVED	  "/etc/dfw/moved.json"
 #define LIST	  "/etc/dfw/vports"
+#define BACKUP	  "/etc/dfw/backup"
 
 /* Each follower has the host of its number. */
 enum door { BY_HAND, LIBVIRT, PROXMOX, BY_LIST, DOORS };
@@ -49,6 +51,7 @@ static const char *story = "";
 static json_t *estate;	/* as if no VM had moved */
 static json_t *patched; /* the groups that `wave export` has written, by their paths */
 static int nr_waves;
+static int away = -1;	      /* the host whose dfwsyncd is down */
 static size_t nr_verdicts[2]; /* the drops and the passes that were compared */
 
 #define expect(holds, ...)                                   \
@@ -68,7 +71,9 @@ static bool exits_with(int wanted, int h, const char *command)
 
 static int any_host(void)
 {
-	return (int)below(HOSTS);
+	const int h = (int)below(HOSTS);
+
+	return h == away ? 0 : h;
 }
 
 static int nr_nics(const struct vm *vm)
@@ -370,10 +375,13 @@ static bool import_again(struct vm *vm)
 
 static bool announce(struct vm *vm)
 {
+	const char *command;
+
 	if (vm->wave || vm->is_finished)
 		return false;
 	vm->wave = nr_waves && one_in(2) ? nr_waves : ++nr_waves;
-	return must_run(any_host(), "wave add w%d %s", vm->wave, vm->machine);
+	command = text("wave add w%d %s", vm->wave, vm->machine);
+	return CHECK(or_show(exits_with(away >= 0 ? 4 : 0, any_host(), command), command));
 }
 
 static bool copy_early(struct vm *vm)
@@ -390,6 +398,31 @@ static bool cut_over(struct vm *vm)
 		return false;
 	announce(vm);
 	start_guest(vm);
+	return true;
+}
+
+/* Another host misses the cut-over, and may then be restored from an earlier backup. */
+static bool cut_over_unheard(struct vm *vm)
+{
+	const bool is_restored = one_in(2);
+
+	if (runs(vm) || !vm->has_copy)
+		return false;
+	away = vm->host == 1 ? 2 : 1;
+	on(away);
+	unlink(BACKUP);
+	must_run(away, "backup " BACKUP);
+	syncd_end(away, SIGKILL);
+	cut_over(vm);
+	on(away);
+	if (is_restored) {
+		dfwd_end(SIGKILL);
+		must_run(away, "restore " BACKUP);
+		CHECK(dfwd_start());
+	}
+	syncd_start(away);
+	away = -1;
+	poll(NULL, 0, 30000);
 	return true;
 }
 
@@ -555,9 +588,11 @@ static const struct step {
 	bool (*happens)(struct vm *vm);
 	unsigned int weight; /* of at most 4 */
 } steps[] = {
-	STEP(import_again, 3), STEP(announce, 1),	  STEP(copy_early, 2), STEP(cut_over, 4),
-	STEP(fall_back, 4),    STEP(come_unannounced, 2), STEP(cancel, 1),     STEP(finish, 3),
-	STEP(restart_dfwd, 2), STEP(apply_again, 2),	  STEP(migrate, 4),    STEP(update_nsx, 1),
+	STEP(import_again, 3),	   STEP(announce, 1),  STEP(copy_early, 2),
+	STEP(cut_over, 4),	   STEP(fall_back, 4), STEP(come_unannounced, 2),
+	STEP(cancel, 1),	   STEP(finish, 3),    STEP(restart_dfwd, 2),
+	STEP(apply_again, 2),	   STEP(migrate, 4),   STEP(update_nsx, 1),
+	STEP(cut_over_unheard, 4),
 };
 
 /* ---- A run ----------------------------------------------------------------------------------- */
