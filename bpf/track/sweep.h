@@ -160,33 +160,38 @@ static __always_inline void sweep_rings(struct packet *p, const struct dfw_vport
 			break;
 }
 
-/* Makes room for a live flow, or for any flow if `map_is_full`. Returns true if it has. */
-DFW_STEP bool sweep_for_room(struct packet *p, const struct dfw_vport_config *config,
-			     bool map_is_full)
+/* Searches once. A search for SWEEP_UNASSURED follows each other one that finds nothing. */
+DFW_STEP bool sweep_sample(struct packet *p, const struct dfw_vport_config *config, __u32 targets)
 {
 	struct dfw_vport_state *state = p ? vport_state(p->slot) : NULL;
-	__u8 targets = SWEEP_ABANDONED;
 
 	if (!state || !config ||
 	    !bucket_due(state->bucket_sweep_ns, p->now_ns, VAIN_SEARCHES_PER_SECOND,
 			VAIN_SEARCHES_PER_SECOND))
 		return false;
-	if (map_is_full)
-		targets |= SWEEP_EXPIRED | SWEEP_ANSWERED;
 	p->scratch.swept = 0;
 	sweep_pool(p, config, state, targets);
 	if (!p->scratch.swept && p->scratch.sweeps & SWEEP_EXPIRED)
 		sweep_rings(p, config, state);
-	if (!p->scratch.swept) {
-		state->sweep_turn -=
-			SEARCH_CELLS; /* the same flows, which the CPU has cached now */
-		sweep_pool(p, config, state, SWEEP_UNASSURED);
-	}
 	if (p->scratch.swept)
 		return true;
-	bucket_take(&state->bucket_sweep_ns, p->now_ns, VAIN_SEARCHES_PER_SECOND,
-		    VAIN_SEARCHES_PER_SECOND);
+	/* The second search looks at the same flows, which the CPU has cached now. */
+	if (targets != SWEEP_UNASSURED)
+		state->sweep_turn -= SEARCH_CELLS;
+	else
+		bucket_take(&state->bucket_sweep_ns, p->now_ns, VAIN_SEARCHES_PER_SECOND,
+			    VAIN_SEARCHES_PER_SECOND);
 	return false;
+}
+
+/* Makes room for a live flow, or for any flow if `map_is_full`. Returns true if it has. */
+static __always_inline bool sweep_for_room(struct packet *p, const struct dfw_vport_config *config,
+					   bool map_is_full)
+{
+	const __u32 ended = map_is_full ? SWEEP_EXPIRED | SWEEP_ANSWERED : 0;
+
+	return sweep_sample(p, config, SWEEP_ABANDONED | ended) ||
+	       sweep_sample(p, config, SWEEP_UNASSURED);
 }
 
 /* ---- Notes ----------------------------------------------------------------------------------- */
