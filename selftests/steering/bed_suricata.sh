@@ -181,8 +181,11 @@ fragments() {
 scenario "a fragmented datagram passes, unless it has the string" fragments
 
 # Suricata never sees the end of these connections. Each MiB of filler comes back as an echo, too.
+# The query lets the flow history read each connection before its ports are used again.
 first_bytes() {
-    for _ in 1 2 3; do passes $((1 << 20)) dfw-test-drop tcp "$DB" 41000 || return 1; done
+    for _ in 1 2 3; do
+        passes $((1 << 20)) dfw-test-drop tcp "$DB" 41000 && runs a flow history || return 1
+    done
     is_blocked 100000 dfw-test-drop tcp "$DB" 41000
 }
 scenario "inspection ends after the first MiB, and begins anew on the same ports" first_bytes
