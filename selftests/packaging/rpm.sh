@@ -24,7 +24,7 @@ packages() {
 libraries() {
     {
         printf 'Name: machine\nVersion: 1\nRelease: 1\nSummary: libraries\nLicense: none\n'
-        printf 'Provides: /bin/sh\n'
+        printf 'Provides: /bin/sh nftables\n'
         find "$M/root/usr/lib" -name '*.so*' -type f | /usr/lib/rpm/elfdeps --provides | sort -u |
             sed 's/^/Provides: /'
         printf 'Provides: rtld(GNU_HASH)\n%%description\n%%files\n'
@@ -38,7 +38,7 @@ made() {
     needs=$(for file in "$BUILD"/deb/dfw{,-sync}_*.deb; do dpkg-deb -f "$file" Depends; done |
         sed 's/([^)]*)//g' | tr -d ',' | tr ' ' '\n' | grep '^lib' | sort -u | tr '\n' ' ')
     saying "$MACHINE" run "$M" sh -c "export DEBIAN_FRONTEND=noninteractive
-        apt-get update -qq && apt-get install -y -qq --no-install-recommends rpm $needs" &&
+        apt-get update -qq && apt-get install -y -qq --no-install-recommends rpm nftables $needs" &&
         libraries
 }
 must "packages of two releases, and a machine with rpm and the libraries" made
