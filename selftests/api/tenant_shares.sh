@@ -37,7 +37,7 @@ site() {
     tier ace "$2" && tier bee "$3" && tier cab "$4"
 }
 # resets: applies the standard input in place of the tenants' parts
-resets() { apply_on a --reclaim ace --reclaim bee --reclaim cab; }
+resets() { apply_on a --force=lost-denial --reclaim ace --reclaim bee --reclaim cab; }
 # follows NUMBER: a follower writes a tier with so many classes
 follows() {
     tier fed "$1" | sed '1s/tenant=fed/tenant=cab/' | /usr/bin/python3 -c '
