@@ -262,13 +262,14 @@ static bool no_guard(void)
 	return host_asks("bridge-open", json_pack("{s:s}", "name", "br0"));
 }
 
+/* On the real kernel, the VM asks for the wire's MAC. killed.sh sets the variables. */
 static bool bridge_lets_speak(int vm)
 {
 	_cleanup_free_ char *command =
-		host_text("table=$(nft list table bridge dfw-%s 2>/dev/null) || exit 0; "
-			  "group=$(ip link show tap%d | grep -o 'group [0-9a-z]*'); "
-			  "echo \"$table\" | grep -qwE \"tap%d|iifgroup != ${group#group }\"",
-			  host->instance, vm, vm);
+		host_text("ip netns exec \"$DFW_VM%d\" sh -c 'ip neigh flush to $DFW_WIRE; "
+			  "ping -c 1 -W 0.5 $DFW_WIRE >/dev/null; "
+			  "ip neigh show to $DFW_WIRE | grep -q lladdr'",
+			  vm);
 
 	return host->real ? system(command) == 0 : kernel_lets_speak(host->taps[vm]);
 }

@@ -24,6 +24,7 @@ all: allow in service tcp 7000, udp 7010, icmp-echo' || return 1
         leak_watch "$WIRE" "${VM[1]}" "${VM_IP[1]}" 7010 7011 trickle && dfwd_end TERM
 }
 dies() {
+    local -x DFW_VM1=${VM[1]} DFW_VM2=${VM[2]} DFW_VM3=${VM[3]} DFW_WIRE=$WIRE_IP
     DFW_INSTANCE=$ID DFW_KILL_STEP=${KILL_STEP:-7} nsenter --net="/run/netns/$HOST" "$DIES" \
         ${SCENARIO:+"$SCENARIO"} >"$TMP/dies" 2>&1 && not grep '^not ok' "$TMP/dies"
     local status=$?
