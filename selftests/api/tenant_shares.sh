@@ -112,7 +112,7 @@ crowd() {
     for ((n = 1; n <= 90; n++)); do
         printf 'v%d --dev v%d --mac 02:00:00:00:79:%02x\n' $n $n $n
     done >"$TMP/vports"
-    ctl_on a vport apply "$TMP/vports" >/dev/null && site 56 16000 15000 0 | resets &&
+    ctl_on a vport apply "$TMP/vports" >/dev/null && site 84 16000 15000 0 | resets &&
         not grep closed "$TMP/out" || because "$(cat "$TMP/out")"
 }
 must "two tenants within their shares fill most of the host's classes" crowd
@@ -120,7 +120,7 @@ is_refused() { ! edits bee 15900 && grep -q "bee.*no room.*limit classes" "$TMP/
 it "a large tenant gets no more, and the refusal names its tier and the limit" is_refused
 it "a small one does" edits cab 100
 closes_largest() {
-    site 60 16000 15000 9000 | resets &&
+    site 90 16000 15000 9000 | resets &&
         [[ $(grep -o 'tier .* is closed' "$TMP/out") == "tier ace is closed" ]] ||
         because "$(cat "$TMP/out")" || return 1
     no_ping "$WIRE" "${VM_IP[1]}" && pings "$WIRE" "${VM_IP[2]}" && pings "$WIRE" "${VM_IP[3]}"
@@ -133,7 +133,7 @@ is_assured() {
     as cab -j quota | jq -e 'any(.limit == "assured-classes" and .share == 4096)' >/dev/null
 }
 it "an editor sees how many classes it is assured of" is_assured
-fill() { site 60 17500 16500 0 | resets && not grep closed "$TMP/out"; }
+fill() { site 90 17500 16500 0 | resets && not grep closed "$TMP/out"; }
 must "two tiers above that leave the host almost no room" fill
 claims_share() {
     not edits cab 4200 && edits cab 4000 && pings "$WIRE" "${VM_IP[3]}" &&
@@ -142,7 +142,7 @@ claims_share() {
 it "a third still gets its assured classes, at the cost of the largest" claims_share
 spares_assured() {
     local unconfine='1s/applied.*/{/; /^r/s/$/ applied-to vport v1/'
-    { site 60 4000 4000 4000 && tier dad 26000 | sed "$unconfine"; } |
+    { site 90 4000 4000 4000 && tier dad 26000 | sed "$unconfine"; } |
         resets && not grep closed "$TMP/out" && pings "$WIRE" "${VM_IP[3]}"
 }
 it "no tier within its assured classes is closed, although the host is beyond the limit" \
