@@ -103,8 +103,16 @@ static int measure_classes(const struct compiler *plan)
 static int reduce_classes(void *data)
 {
 	struct compiler *plan = data;
-	const int r = plan->class_limit->of_tier ? 0 : measure_classes(plan);
+	int r;
 
+	/* The rules for blocks tell own from foreign local addresses, so a rule set may need a
+	 * third reference for each class. A quick first block is not worth a tenant's room. */
+	if (plan->class_limit->prepares_for_blocks) {
+		plan->class_limit->prepares_for_blocks = false;
+		plan->built_in_groups = false;
+		return -EAGAIN;
+	}
+	r = plan->class_limit->of_tier ? 0 : measure_classes(plan);
 	if (r < 0)
 		return r;
 	if (!close_for_classes(plan))
@@ -135,7 +143,7 @@ void compiler_set_limits(struct compiler *compiler, bool is_limited)
 static int compile_and_close(struct compiler *plan, bool is_limited, struct compiled **compiled,
 			     struct meter *meter)
 {
-	struct class_limit class_limit = {};
+	struct class_limit class_limit = {.prepares_for_blocks = plan->built_in_groups};
 	int r;
 
 	compiler_set_limits(plan, is_limited);

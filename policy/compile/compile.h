@@ -423,10 +423,12 @@ struct class_limit {
 	uint64_t nr_allowed;
 	uint64_t nr_assured; /* a tier with at most so many classes is not closed */
 	uint64_t *of_tier; /* by index: a closable tier's classes. malloc'd; NULL until measured */
+	bool prepares_for_blocks; /* the run has rules for built-in groups that may be empty */
 };
 
 /* Checks the memory that the classes need in all rule sets. Returns 0 if it is within the limit, or
- * if compiler->class_limit is NULL. Otherwise fills in that struct and returns -E2BIG. */
+ * if compiler->class_limit is NULL. Otherwise fills in that struct and returns -E2BIG. A run that
+ * prepares for blocks must also leave the reserve of compiled_is_crowded() free. */
 int compile_check_class_limit(struct compiler *compiler);
 /* Closes the tiers with the most classes. Returns false if the tenants are not the cause. */
 bool close_for_classes(const struct compiler *plan);

@@ -326,6 +326,8 @@ int compile_check_class_limit(struct compiler *compiler)
 		return 0;
 	bytes = partitions_class_bytes(compiler, 0) + out->nr_class_parts * sizeof(uint32_t);
 	out->class_bytes = bytes;
+	if (limit->prepares_for_blocks && compiled_is_crowded(out))
+		return -E2BIG;
 	if (bytes <= MAX_CLASS_BYTES)
 		return 0;
 	limit->nr_classes =
