@@ -173,7 +173,7 @@ static const char *name_if_written_by(struct arena *arena, const struct facts *f
 
 	list_for_each (fact, facts) {
 		if (!streq(fact->host, host) || !fact_setting(fact->key) ||
-		    fact_has_lost(facts, fact))
+		    fact_is_hidden(facts, fact))
 			continue;
 		return ids.nr ? ids.items[0].value : facts_value(facts, FACT_MACHINE);
 	}

@@ -83,7 +83,7 @@ static void withhold(struct deriving *one, const struct layer *layer, const char
 static void withhold_plain(struct deriving *one, const char *setting)
 {
 	list_for_each (fact, &one->found.facts) {
-		if (!fact->plain || fact_has_lost(&one->found.facts, fact))
+		if (!fact->plain || fact_is_hidden(&one->found.facts, fact))
 			continue;
 		for (size_t i = 0; i < ARRAY_SIZE(one->layers); i++)
 			if (begins_with(fact->key, one->layers[i].prefix) &&

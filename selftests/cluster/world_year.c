@@ -306,7 +306,7 @@ static bool any_reports(const char *name)
 
 /* The host's own devices are virtual here, so dfw takes them for VMs without a vport. And a loss of
  * flows, or of their records in a crash or on a full disk, is reported for longer than a story
- * waits. The loser of two changes to a tag is named until the tag is set again. */
+ * waits. */
 static bool is_no_fault(const json_t *problem)
 {
 	if (strcmp(json_text(problem, "name"), "unguarded") == 0)
@@ -314,8 +314,7 @@ static bool is_no_fault(const json_t *problem)
 	if (strcmp(json_text(problem, "name"), "records-lost") == 0)
 		return strstr(json_text(problem, "text"), "has crashed") ||
 		       (any_was_full && strstr(json_text(problem, "text"), "names the gaps"));
-	return strcmp(json_text(problem, "name"), "flows-lost") == 0 ||
-	       strcmp(json_text(problem, "name"), "change-lost") == 0;
+	return strcmp(json_text(problem, "name"), "flows-lost") == 0;
 }
 
 /* Does the host report no problem? With `or_decided`, an operator's decision may be open. */

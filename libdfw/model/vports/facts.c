@@ -251,12 +251,13 @@ bool fact_hides(const struct fact *fact, const struct fact *older)
 	       begins_with(key, fact->key + strlen(FACT_CLEARS));
 }
 
-/* Whether `older` may be dropped without a word. */
+/* Whether `older` may be dropped without a word. An equal value is no reason: the next write to the
+ * key must say that it has replaced `older` too, or a copy of that would count as lost. */
 static bool makes_obsolete(const struct fact *fact, const struct fact *older)
 {
 	if (!fact_hides(fact, older))
 		return fact_is(fact, older);
-	if (is_clearing(fact) || streq(fact->value, older->value))
+	if (is_clearing(fact))
 		return true;
 	return !older->host[0] || streq(fact->host, older->host) || fact->replaces >= older->clock;
 }
@@ -305,7 +306,7 @@ static struct fact *oldest_removal(struct facts *facts, size_t *nr)
 	list_for_each (fact, facts) {
 		const bool is_last = fact + 1 == facts->items + facts->nr;
 
-		if (fact->value || (!is_last && fact_has_lost(facts, fact + 1)))
+		if (fact->value || (!is_last && fact_is_hidden(facts, fact + 1)))
 			continue;
 		++*nr;
 		if (!oldest || fact->clock < oldest->clock)
@@ -348,9 +349,14 @@ const char *facts_value(const struct facts *facts, const char *key)
 	return fact ? fact->value : NULL;
 }
 
-bool fact_has_lost(const struct facts *facts, const struct fact *fact)
+bool fact_is_hidden(const struct facts *facts, const struct fact *fact)
 {
 	return fact > facts->items && streq(fact[-1].key, fact->key);
+}
+
+bool fact_has_lost(const struct facts *facts, const struct fact *fact)
+{
+	return fact_is_hidden(facts, fact) && !streq(fact->value, facts_value(facts, fact->key));
 }
 
 struct string_map facts_below(struct arena *arena, const struct facts *facts, const char *prefix)
@@ -358,7 +364,7 @@ struct string_map facts_below(struct arena *arena, const struct facts *facts, co
 	struct string_map values = {};
 
 	list_for_each (fact, facts)
-		if (fact->value && begins_with(fact->key, prefix) && !fact_has_lost(facts, fact))
+		if (fact->value && begins_with(fact->key, prefix) && !fact_is_hidden(facts, fact))
 			*list_push(arena, &values) =
 				(struct string_entry){fact->key + strlen(prefix), fact->value};
 	return values;

@@ -52,8 +52,8 @@ void facts_sort_by_record(struct facts *facts);
 bool facts_next_record(struct facts *rest, struct facts *record);
 
 /* Sorts the facts of one record by key, the newest first, and drops those that are replaced. A
- * value stays behind a newer one that was written without knowledge of it: it has lost. Of two
- * copies of a fact, the first one stays. */
+ * value stays behind a newer one that was written without knowledge of it. Of two copies of a fact,
+ * the first one stays. */
 void facts_merge(struct facts *facts);
 /* Drops the oldest removals of a merged record until `nr` are left. */
 void facts_limit_removals(struct facts *facts, size_t nr);
@@ -70,7 +70,9 @@ bool facts_cover(const struct facts *facts, const struct fact *fact);
 const struct fact *facts_find(const struct facts *facts, const char *key);
 /* Returns its value, or NULL. */
 const char *facts_value(const struct facts *facts, const char *key);
-/* Whether this element of the list has lost to a newer one. */
+/* Whether this element of the list stays behind a newer one. */
+bool fact_is_hidden(const struct facts *facts, const struct fact *fact);
+/* Whether it does, and the newest has another value. */
 bool fact_has_lost(const struct facts *facts, const struct fact *fact);
 /* Returns the values whose keys begin with `prefix`, by the rest of their keys. */
 struct string_map facts_below(struct arena *arena, const struct facts *facts, const char *prefix);
