@@ -1024,7 +1024,7 @@ static void populate(const char *env)
 
 int main(int argc, char **argv)
 {
-	const int usual_applications = check_quickly() ? 12 : 50;
+	const int usual_applications = check_quickly() ? 12 : 60;
 	const int usual_events = check_quickly() ? 12 : 50;
 	const int nr_applications = argc > 2 ? atoi(argv[2]) : usual_applications;
 	const int nr_events = argc > 3 ? atoi(argv[3]) : usual_events;
@@ -1044,6 +1044,7 @@ int main(int argc, char **argv)
 		for (int i = 1; i <= nr_events && check_state.ok && !check_state.failed; i++) {
 			ANY_OF(events)();
 			check_site(i % FULL_CHECK_EVERY == 0 || i == nr_events);
+			collect();
 		}
 	}
 	TEST("the assertions are proven, and no warning stands")
