@@ -300,8 +300,48 @@ static void mark_operand(struct selection *selection, const struct operand *oper
 	}
 }
 
+/* Returns the expression without its negated parts, or NULL if it then holds for every vport. */
+static struct tag_expr *wanted_tags(struct arena *arena, struct tag_expr *tag)
+{
+	struct tag_expr wanted = {.kind = tag->kind, .depth = tag->depth};
+
+	if (tag->kind == TAG_NOT)
+		return NULL;
+	if (tag->kind != TAG_AND && tag->kind != TAG_OR)
+		return tag;
+	list_for_each (child, &tag->children) {
+		struct tag_expr *part = wanted_tags(arena, *child);
+
+		if (part)
+			*list_push(arena, &wanted.children) = part;
+		else if (tag->kind == TAG_OR)
+			return NULL;
+	}
+	if (!wanted.children.nr)
+		return NULL;
+	return arena_copy(arena, &wanted, sizeof(wanted));
+}
+
+/* `only tag app=web` is stored as the exception `not tag not app=web`. Like `tag app=web`, it asks
+ * for a tag, and does not single out the vports that lack it. This marks those. */
+static void mark_lacking(struct selection *selection, const struct operand *exception,
+			 uint64_t *rows)
+{
+	struct tag_expr *wanted, lacks = {.kind = TAG_NOT};
+	struct operand lacking = *exception;
+
+	if (exception->kind != OPERAND_TAG || exception->tag->kind != TAG_NOT)
+		return;
+	wanted = wanted_tags(selection->samples->arena, exception->tag->children.items[0]);
+	if (!wanted)
+		return;
+	*list_push(selection->samples->arena, &lacks.children) = wanted;
+	lacking.tag = &lacks;
+	mark_operand(selection, &lacking, WITH_EXCLUSIONS, rows);
+}
+
 static void clear_excluded(struct selection *selection, const struct operand_list *list,
-			   uint64_t *rows)
+			   enum exclusions mode, uint64_t *rows)
 {
 	_cleanup_free_ uint64_t *excluded = NULL;
 
@@ -310,7 +350,10 @@ static void clear_excluded(struct selection *selection, const struct operand_lis
 			continue;
 		if (!excluded)
 			excluded = must_have(calloc(selection->words, sizeof(*excluded)));
-		mark_operand(selection, operand, WITH_EXCLUSIONS, excluded);
+		if (mode == WITH_EXCLUSIONS)
+			mark_operand(selection, operand, WITH_EXCLUSIONS, excluded);
+		else
+			mark_lacking(selection, operand, excluded);
 	}
 	for (size_t word = 0; excluded && word < selection->words; word++)
 		rows[word] &= ~excluded[word];
@@ -327,8 +370,7 @@ static const uint64_t *rows_of_group(struct selection *selection, const struct g
 	mark_added_members(selection, group, *rows);
 	list_for_each (member, &group->members)
 		mark_operand(selection, member, mode, *rows);
-	if (mode == WITH_EXCLUSIONS)
-		clear_excluded(selection, &group->exceptions, *rows);
+	clear_excluded(selection, &group->exceptions, mode, *rows);
 	return *rows;
 }
 
@@ -347,8 +389,7 @@ static void select_rows(struct selection *selection, const struct operand_list *
 	}
 	if (only_negated)
 		mark_all(selection, rows);
-	if (mode == WITH_EXCLUSIONS)
-		clear_excluded(selection, list, rows);
+	clear_excluded(selection, list, mode, rows);
 }
 
 void selection_of_list(struct selection *selection, const struct operand_list *list, uint64_t *rows)

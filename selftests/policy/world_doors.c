@@ -262,6 +262,17 @@ static void test_lost_denials(void)
 			CHECK(does(text("vport set vm2 --tag env=dev,owner=o%zu", i)));
 		}
 	}
+	TEST("it may get the tags that `only` asks for, but not lose one that `only` rules out")
+	{
+		const char *rules = "group g { vport \"vm*\", only tag %s }\n"
+				    "a: allow in from g\ndefault out allow\n";
+
+		CHECK(enforces(text(rules, "not env=dev")));
+		CHECK(fails("vport set vm2 --tag env=prod", 2, "vport vm2: rule default/a"));
+		CHECK(enforces(text(rules, "env=prod and not role")) && !reaches(2, 1, 80));
+		CHECK(does("vport set vm2 --tag env=prod") && reaches(2, 1, 80));
+		CHECK(does("vport set vm2 --tag env=dev"));
+	}
 	TEST("it may if the defaults go on denying, as no allowance could admit that traffic")
 	{
 		const char *rules = "d: drop from tag env=dev to vport vm1 service ssh\n"
