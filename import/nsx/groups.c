@@ -256,10 +256,34 @@ static json_t *with_tags_joined(json_t *members)
 	return json_pack("[{s:{s:O}}]", "tag", "or", tests);
 }
 
+/* Whether the criterion selects nothing but VMs. Only such lists can be intersected. */
 static bool is_about_vms(const json_t *item)
 {
-	return json_object_get(item, "expressions") ||
-	       nsx_text_is(item, "member_type", "VirtualMachine");
+	const json_t *nested = json_object_get(item, "expressions"), *inner;
+	size_t i;
+
+	if (!nested)
+		return nsx_text_is(item, "member_type", "VirtualMachine") &&
+		       !nsx_text_is(item, "resource_type", "IPAddressExpression") &&
+		       !nsx_text_is(item, "resource_type", "PathExpression");
+	json_array_foreach (nested, i, inner)
+		if ((i % 2 == 0 || !json_object_get(inner, "conjunction_operator")) &&
+		    !is_about_vms(inner))
+			return false;
+	return true;
+}
+
+/* Returns the members that are in both lists, and takes their references. A list is empty if its
+ * criterion is left out. */
+static json_t *members_of_both(struct group_work *work, json_t *one, json_t *other)
+{
+	if (json_array_size(one) && json_array_size(other))
+		return json_pack("[o]",
+				 nsx_both_operand(work->writer, work->name, with_tags_joined(one),
+						  with_tags_joined(other)));
+	json_decref(other);
+	json_array_clear(one);
+	return one;
 }
 
 /* Returns the members that meet all criteria, which have AND between them. */
@@ -279,18 +303,13 @@ static json_t *members_of_all(struct group_work *work, struct criteria all)
 			json_array_clear(members);
 			return members;
 		}
-		members = json_pack(
-			"[o]",
-			nsx_both_operand(writer, work->name, with_tags_joined(members),
-					 with_tags_joined(members_of_criterion(work, item))));
+		members = members_of_both(work, members, members_of_criterion(work, item));
 	}
 	/* A project's group sees only the project's VMs. */
 	if (work->project && is_about_vms(first) && json_array_size(members)) {
 		json_t *own = nsx_project_operand(writer, work->project, &work->group->doubt);
 
-		members = json_pack("[o]",
-				    nsx_both_operand(writer, work->name, with_tags_joined(members),
-						     json_pack("[o]", own)));
+		members = members_of_both(work, members, json_pack("[o]", own));
 	}
 	return members;
 }
@@ -300,6 +319,7 @@ static void add_expression(struct group_work *work, const json_t *list, json_t *
 	const size_t nr = json_array_size(list);
 
 	for (size_t from = 0, end; from < nr; from = end + 1) {
+		const bool selected_vms = work->group->selects_vms;
 		_cleanup_json_ json_t *more = NULL;
 
 		end = from + 1;
@@ -307,6 +327,8 @@ static void add_expression(struct group_work *work, const json_t *list, json_t *
 		       !nsx_text_is(json_array_get(list, end), "conjunction_operator", "OR"))
 			end++;
 		more = members_of_all(work, (struct criteria){list, from, end});
+		if (!json_array_size(more))
+			work->group->selects_vms = selected_vms;
 		if (from == 0 && end == nr)
 			json_array_extend(members, more);
 		else

@@ -81,6 +81,36 @@ static bool inventory_is_read_back(struct firewall *firewall)
 	return true;
 }
 
+static json_t *condition(const char *member_type, const char *key)
+{
+	return json_pack("{s:s, s:s, s:s, s:s, s:s}", "resource_type", "Condition", "member_type",
+			 member_type, "key", key, "operator", "EQUALS", "value", "web");
+}
+
+/* Imports two rules for the VMs that meet both criteria: one allows, and one drops. */
+static char *imported_for_both(struct firewall *firewall, json_t *one, json_t *other)
+{
+	_cleanup_json_ json_t *objects = json_pack(
+		"{s:[{s:s, s:[o, {s:s, s:s}, o]}], s:[{s:s, s:[s], s:[{s:s}, {s:s}]}]}", "groups",
+		"path", "/both", "expression", one, "resource_type", "ConjunctionOperator",
+		"conjunction_operator", "AND", other, "security_policies", "category",
+		"Application", "scope", "/both", "rules", "action", "ALLOW", "action", "DROP");
+
+	return imported(firewall, objects);
+}
+
+/* Whether the allowance is left out, and the denial is reported as one of all traffic. */
+static bool leaves_out_both(json_t *one, json_t *other)
+{
+	_cleanup_(firewall_free) struct firewall firewall = {};
+	_cleanup_free_ char *policy = imported_for_both(&firewall, one, other);
+
+	list_for_each (diagnostic, &firewall.diagnostics)
+		if (diagnostic->rank == RANK_BLOCKING)
+			return policy && !strstr(policy, ": allow");
+	return false;
+}
+
 int main(int argc, char **argv)
 {
 	const unsigned int first = argc > 1 ? (unsigned int)atoi(argv[1]) : 1;
@@ -107,6 +137,24 @@ int main(int argc, char **argv)
 		}
 		printf("# %u of %u imports have warned\n", nr_warned, count);
 		CHECK_LT(nr_warned, count / 4 + 1);
+	}
+	TEST("an AND with a criterion that is not translated selects nothing, with a warning")
+	{
+		_cleanup_(firewall_free) struct firewall firewall = {};
+		_cleanup_json_ json_t *tag = condition("VirtualMachine", "Tag");
+		_cleanup_json_ json_t *unknown = condition("VirtualMachine", "NodeType");
+		_cleanup_json_ json_t *addresses =
+			json_pack("{s:[{s:s, s:[s]}]}", "expressions", "resource_type",
+				  "IPAddressExpression", "ip_addresses", "10.0.0.1");
+		_cleanup_free_ char *policy = imported_for_both(
+			&firewall, json_incref(tag), condition("VirtualMachine", "Name"));
+
+		CHECK(policy && strstr(policy, ": allow"));
+		CHECK(leaves_out_both(json_incref(tag), json_incref(unknown)));
+		CHECK(leaves_out_both(json_incref(unknown), json_incref(tag)));
+		CHECK(leaves_out_both(json_incref(tag), condition("Segment", "Tag")));
+		CHECK(leaves_out_both(json_incref(tag), json_incref(addresses)));
+		CHECK(leaves_out_both(json_incref(addresses), json_incref(tag)));
 	}
 	TEST("a wrong policy is found out")
 	{
