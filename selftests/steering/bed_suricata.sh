@@ -183,10 +183,11 @@ scenario "a fragmented datagram passes, unless it has the string" fragments
 # Suricata never sees the end of these connections. Each MiB of filler comes back as an echo, too.
 # The query lets the flow history read each connection before its ports are used again.
 first_bytes() {
+    local port=7001 # not an ephemeral one, which a connection of the monitor could hold
     for _ in 1 2 3; do
-        passes $((1 << 20)) dfw-test-drop tcp "$DB" 41000 && runs a flow history || return 1
+        passes $((1 << 20)) dfw-test-drop tcp "$DB" $port && runs a flow history || return 1
     done
-    is_blocked 100000 dfw-test-drop tcp "$DB" 41000
+    is_blocked 100000 dfw-test-drop tcp "$DB" $port
 }
 scenario "inspection ends after the first MiB, and begins anew on the same ports" first_bytes
 
