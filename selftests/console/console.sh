@@ -86,7 +86,7 @@ suggests() {
         shows "newly blocked" && picture review
 }
 must "the rules suggested for the selection would end no flow" suggests
-drafted() { holds "$1.test(the('.CodeMirror').CodeMirror.getValue())"; }
+drafted() { holds "$1.test(draftText())"; }
 revises() {
     shows 203.0.113.66 .scanners && shows "pairs seen" .rules &&
         press lb-to-web label && drafted "/# lb-to-web: allow/" &&
@@ -98,10 +98,10 @@ revises() {
 }
 must "the suggestion names the scanner, and its rules and grouping can be changed" revises
 mistake() {
-    holds "(window.text = the('.CodeMirror').CodeMirror).focus() ?? text.setCursor(0, 0) ?? 1" &&
-        browse type 'group x { wbe }\n' && shows wbe ".CodeMirror .remark.bad" &&
+    holds "cursorAt(0)" &&
+        browse type 'group x { wbe }\n' && shows wbe ".cm-editor .remark.bad" &&
         holds "the('.marked.bad').textContent == 'wbe' && the('button', 'Review').disabled" &&
-        picture editor && holds "text.undo() ?? 1" && press "Review the change"
+        picture editor && holds "undoAll()" && press "Review the change"
 }
 must "the editor marks a mistake in its place" mistake
 stages() {
@@ -235,7 +235,7 @@ warns() {
 it "the review names the active and the past flows that a change would end" warns
 lints() {
     drafts 'one: drop service tcp 7002\ntwo: reject service tcp 7002' &&
-        shows "fully shadowed by seen/one" ".CodeMirror .remark.warn" &&
+        shows "fully shadowed by seen/one" ".cm-editor .remark.warn" &&
         press "Review the change" &&
         press Apply button.primary && shows "fully shadowed by seen/one" .tier &&
         view "policy?unused=86400000" && holds "!the('.tier tr', '7002')" &&
@@ -443,8 +443,7 @@ keeps_denial() {
     printf 'tier security { no: drop from vport app1 to vport db1 }\ndefault allow\n' |
         replaces_policy &&
         view map && press "Select all" && press "Suggest rules" &&
-        holds "/tier security.*tier seen {.*default drop/s
-            .test(the('.CodeMirror').CodeMirror.getValue())" &&
+        holds "/tier security.*tier seen {.*default drop/s.test(draftText())" &&
         press Apply button.primary && shows "on 3 hosts" && press Confirm &&
         holds "!the('[role=timer]')" && barred "$APP1" && queries $((APP1 + 1)) &&
         barred "$LB1" && replaces_policy <"$TMP/strict"
@@ -496,7 +495,7 @@ viewer() {
         holds "!the('button', 'Quarantine') && !the('input[name=tag]')" &&
         holds "!the('button', 'Capture packets')" &&
         view "map?focus=tag:db" && shows Inbound .panel && holds "!the('button', 'Suggest')" &&
-        view "policy?tab=edit" && holds "the('.CodeMirror').CodeMirror.isReadOnly()" &&
+        view "policy?tab=edit" && holds "editor().state.readOnly" &&
         view "drops?from=web1&to=db1" && press postgres td && shows "would allow it" &&
         holds "!the('button', 'Add it')"
 }
@@ -529,7 +528,7 @@ editor() {
     view vms && holds "all('tbody b').map(name => name.textContent) == 'web1,web2'" &&
         view map && holds "card('web1') && !card('db1') && !the('nav a', 'Hosts')" &&
         picture editor-role && drafts "own: allow in from any service tcp 7003" &&
-        holds "!the('.CodeMirror', 'postgres')" && press "Review the change" &&
+        holds "!draftText().includes('postgres')" && press "Review the change" &&
         shows "newly allowed" && press Apply button.primary &&
         shows 7003 .tier && listen "${VM[WEB1]}" 7003 && opens "$WIRE" "${VM_IP[WEB1]}" 7003
 }

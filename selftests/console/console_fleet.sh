@@ -144,7 +144,7 @@ reviews() {
     view "map?focus=tag:app60" && press "Suggest rules" && shows "No active flow would end" &&
         shows "No past flow would have been blocked" && holds "performance.now() | 0" &&
         echo "# from the map to the review: $SAID ms" && picture review &&
-        holds "inSight(the('.review h2')) && inSight(the('.CodeMirror-line', '# Generated'))" &&
+        holds "inSight(the('.review h2')) && inSight(the('.cm-line', '# Generated'))" &&
         press "Discard the draft"
 }
 it "a suggestion for one group is reviewed" reviews

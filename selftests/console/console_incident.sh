@@ -34,7 +34,6 @@ bob_applies() {
         DFW_TOKEN=$BOB saying desk "${HOST_SPACE[a]}" "${HOST_INSTANCE[a]}" \
             policy apply "$TMP/bob.dfw" --wait 60 "${@:2}"
 }
-TEXT="the('.CodeMirror').CodeMirror"
 
 # ---- Traces --------------------------------------------------------------------------------------
 
@@ -71,12 +70,11 @@ it "an open report and its file follow, too" follows_report
 # ---- Drafts --------------------------------------------------------------------------------------
 
 keeps_cursor() {
-    view "policy?tab=edit" && holds "$TEXT.focus() ?? $TEXT.setCursor(6, 99) ?? 1" &&
+    view "policy?tab=edit" && holds "cursorAfter(7)" &&
         browse type ", tcp 80" && bob_applies "# by bob"$'\n'"$POLICY" &&
         shows "merged into your draft" && browse type 80 &&
-        holds "$TEXT.getLine(7).endsWith('tcp 22, tcp 8080')" &&
-        holds "[1, 2, 3].map(() => $TEXT.undo()) && $TEXT.getLine(7).endsWith('tcp 22') &&
-            $TEXT.getLine(0) == '# by bob'"
+        holds "draftLine(8).endsWith('tcp 22, tcp 8080')" &&
+        holds "undoAll() && draftLine(8).endsWith('tcp 22') && draftLine(1) == '# by bob'"
 }
 it "a merge keeps the cursor, and Undo takes back only the user's own text" keeps_cursor
 asks_first() {
@@ -90,7 +88,7 @@ asks_first() {
 it "a typo is shown with its line, and no click discards a draft without a question" asks_first
 # The editor's cursor goes to the end of the rule ssh.
 adds_port() {
-    view "policy?tab=edit" && holds "$TEXT.focus() ?? $TEXT.setCursor(7, 99) ?? 1" &&
+    view "policy?tab=edit" && holds "cursorAfter(8)" &&
         browse type ", tcp $1" && press "Review the change"
 }
 offers_button() {
@@ -102,8 +100,8 @@ offers_button() {
 it "a refusal offers a button, and names no option and no path" offers_button
 forgets_comment() {
     adds_port 24 && fill comment discarded && press "Discard the draft" &&
-        holds "ready() && $TEXT.getLine(7).endsWith('22')" &&
-        holds "$TEXT.focus() ?? $TEXT.setCursor(7, 99) ?? 1" && browse type ", tcp 25" &&
+        holds "ready() && draftLine(8).endsWith('22')" &&
+        holds "cursorAfter(8)" && browse type ", tcp 25" &&
         press "Review the change" && holds "the('input[name=comment]')?.value === ''"
 }
 it "the comment of a discarded draft is gone" forgets_comment

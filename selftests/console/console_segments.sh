@@ -23,7 +23,7 @@ must "a user logs in" log_in ann --role operator
 
 suggests_for() { view "map?focus=tag:$1" && press "Suggest rules" && shows "" .review; }
 applies() {
-    holds "ready() && !the('.CodeMirror .remark')" && press Apply button.primary && press Confirm &&
+    holds "ready() && !the('.cm-editor .remark')" && press Apply button.primary && press Confirm &&
         holds "!the('[role=timer]') && ready()"
 }
 is_ticked() { holds "the('.rules input[name^=$1]').checked == $2"; }

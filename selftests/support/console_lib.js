@@ -1,9 +1,12 @@
 // SPDX-License-Identifier: GPL-2.0
 // Helpers that the tests of the console load into the page.
 
-const all = selector => [...document.querySelectorAll(selector)];
-const the = (selector, text = '') => all(selector).find(({textContent}) =>
-  textContent.includes(text));
+// Both also look into the editor, which has a shadow tree.
+const shadowIn = parent => parent.querySelector('.editor')?.shadowRoot;
+const all = selector => [document, shadowIn(document)]
+  .flatMap(root => [...root?.querySelectorAll(selector) ?? []]);
+const the = (selector, text = '') => all(selector).find(element =>
+  element.textContent.includes(text) || shadowIn(element)?.textContent.includes(text));
 const card = name => the(`.node[data-name="${name}"] > rect`);
 const cards = (state = '') =>
   all(`.node${state}`).map(node => node.dataset.name).sort().join(' ');
@@ -58,13 +61,25 @@ function withhold(pattern) {
 }
 const isDark = () => getComputedStyle(document.body).backgroundColor.match(/\d+/)[0] < 128;
 
+// CodeMirror draws only the lines in sight, so the text is read from its state. Lines count from 1.
+const editor = () => the('.cm-content').cmTile.root.view;
+const draftText = () => editor().state.doc.toString();
+const draftLine = number => editor().state.doc.line(number).text;
+function cursorAt(anchor) {
+  editor().focus();
+  editor().dispatch({selection: {anchor}, scrollIntoView: true});
+  return true;
+}
+const cursorAfter = number => cursorAt(editor().state.doc.line(number).to);
 // Puts the editor's cursor at the end of the line that opens the first tier.
-function intoTier() {
-  const editor = the('.CodeMirror').CodeMirror;
-  editor.focus();
-  const line = editor.getValue().split('\n').findIndex(text => text.startsWith('tier ') &&
-    !text.startsWith('tier resolvers'));
-  editor.setCursor(line, editor.getLine(line).length);
+const intoTier = () => cursorAfter(1 + draftText().split('\n').findIndex(text =>
+  text.startsWith('tier ') && !text.startsWith('tier resolvers')));
+// Presses Ctrl-Z until the editor's history is empty.
+function undoAll() {
+  for (let text; text !== draftText();) {
+    text = draftText();
+    editor().contentDOM.dispatchEvent(new KeyboardEvent('keydown', {key: 'z', ctrlKey: true}));
+  }
   return true;
 }
 

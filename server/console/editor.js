@@ -1,13 +1,25 @@
 // SPDX-License-Identifier: GPL-2.0
 // The text of a policy in CodeMirror, with the server's errors in their places.
-import CodeMirror from 'codemirror';
+import {history, historyKeymap, standardKeymap} from '@codemirror/commands';
+import {Compartment, EditorState, StateEffect, StateField, Transaction} from '@codemirror/state';
+import {
+  Decoration,
+  EditorView,
+  keymap,
+  lineNumbers,
+  MatchDecorator,
+  ViewPlugin,
+  WidgetType,
+} from '@codemirror/view';
 import {Component, createRef} from 'preact';
 import {editsOf, tooDifferent} from './lines.js';
 import {h} from './page.js';
 
 const words = list => new RegExp(`^(${list.replaceAll(' ', '|')})$`);
 const STYLES = Object.entries({
-  def: /:$/,
+  comment: /^#/,
+  string: /^"/,
+  name: /:$/,
   good: words('allow pass'),
   bad: words('drop reject'),
   keyword: words(
@@ -19,37 +31,92 @@ const STYLES = Object.entries({
   number: /^\d/,
 });
 
-CodeMirror.defineMode('dfw', () => ({
-  token(stream) {
-    if (stream.match(/#.*/)) return 'comment';
-    if (stream.match(/"(\\.|[^"\\])*"?/)) return 'string';
-    const [word] = stream.match(/[\w./-]+(:[\w:./]*)?(=[^\s,;}]*)?/) || [stream.next()];
-    return STYLES.find(([, pattern]) => pattern.test(word))?.[0] ?? null;
+const tokens = new MatchDecorator({
+  regexp: /#.*|"(\\.|[^"\\])*"?|[\w./-]+(:[\w:./]*)?(=[^\s,;}]*)?/g,
+  decoration([token]) {
+    const [style] = STYLES.find(([, pattern]) => pattern.test(token)) ?? [];
+    return style ? Decoration.mark({class: `cm-${style}`}) : null;
   },
-}));
+});
+const highlighting = ViewPlugin.define(
+  view => ({
+    marks: tokens.createDeco(view),
+    update(update) {
+      this.marks = tokens.updateDeco(update, this.marks);
+    },
+  }),
+  {decorations: plugin => plugin.marks},
+);
+
+const THEME = EditorView.theme({
+  '&': {height: '100%'},
+  '&.cm-focused': {outline: 'none'},
+  '.cm-scroller': {font: 'var(--mono)'},
+  '.cm-content': {caretColor: 'var(--ink)'},
+  '.cm-gutters': {color: 'var(--dim)', background: 'var(--card)', borderColor: 'var(--line)'},
+  '.cm-comment': {color: 'var(--dim)'},
+  '.cm-keyword': {color: 'var(--accent)'},
+  '.cm-name': {fontWeight: 700},
+  '.cm-string, .cm-number': {color: 'var(--warn)'},
+  '.cm-good': {color: 'var(--good)'},
+  '.cm-bad': {color: 'var(--bad)'},
+  '.warn': {'--tone': 'var(--warn)'},
+  '.bad': {'--tone': 'var(--bad)'},
+  '.marked': {textDecoration: 'underline wavy var(--tone)'},
+  '.below': {display: 'flow-root'}, // CodeMirror measures a widget without its margins
+});
+
+class Remark extends WidgetType {
+  constructor({text, tone}) {
+    super();
+    Object.assign(this, {text, tone});
+  }
+
+  toDOM() {
+    const element = properties => Object.assign(document.createElement('div'), properties);
+    const box = element({className: 'below'});
+    box.append(element({className: `remark ${this.tone}`, part: 'remark', textContent: this.text}));
+    return box;
+  }
+}
+
+// Underlines the word, and writes the remark below its line. The server's columns count bytes.
+function marksOf(doc, remark) {
+  const line = doc.line(Math.min(remark.line, doc.lines));
+  const bytes = new TextEncoder().encode(line.text).slice(0, remark.column - 1);
+  const from = Math.min(line.from + new TextDecoder().decode(bytes).length, line.to);
+  const [word] = doc.sliceString(from, line.to).match(/^\S*/);
+  const below = Decoration.widget({widget: new Remark(remark), block: true, side: 1});
+  const underline = Decoration.mark({class: `marked ${remark.tone}`});
+  return [below.range(line.to), ...(word ? [underline.range(from, from + word.length)] : [])];
+}
+
+const setRemarks = StateEffect.define();
+const remarkMarks = StateField.define({
+  create: () => Decoration.none,
+  update(marks, {effects, changes, newDoc}) {
+    const remarks = effects.find(effect => effect.is(setRemarks))?.value;
+    const fresh = remarks?.flatMap(remark => marksOf(newDoc, remark));
+    return fresh ? Decoration.set(fresh, true) : marks.map(changes);
+  },
+  provide: field => EditorView.decorations.from(field),
+});
+
+const permission = new Compartment();
 
 class Editor extends Component {
   box = createRef();
 
+  // Outside a shadow tree, CodeMirror would add a style element, which the server's content
+  // security policy forbids.
   componentDidMount() {
-    // Tab leaves the editor, as it leaves every other control.
-    this.editor = CodeMirror(this.box.current, {
-      mode: 'dfw',
-      lineNumbers: true,
-      lineWrapping: true,
-      tabSize: 4,
-      indentUnit: 4,
-      screenReaderLabel: 'The text of the policy',
-      extraKeys: {Tab: false, 'Shift-Tab': false},
-    });
-    this.editor.getScrollerElement().tabIndex = 0; // for scrolling with the keyboard
-    this.editor.on(
-      'change',
-      (editor, {origin}) =>
-        ['setValue', 'merge'].includes(origin) || this.props.onEdit(editor.getValue()),
-    );
-    this.marks = [];
+    this.view = new EditorView({parent: this.box.current.attachShadow({mode: 'open'})});
+    this.open('');
     this.show(this.props);
+  }
+
+  componentWillUnmount() {
+    this.view?.destroy();
   }
 
   shouldComponentUpdate(props) {
@@ -57,61 +124,66 @@ class Editor extends Component {
     return false;
   }
 
-  // Changes only the lines that differ, so that the cursor stays with its text. A change that comes
-  // from a linked document shifts the undo history, and is itself no step of it.
+  // Begins a new history, or Undo would bring the text of another file. Tab is not bound, so it
+  // leaves the editor as it leaves every other control.
+  open(doc) {
+    const extensions = [
+      THEME,
+      highlighting,
+      remarkMarks,
+      permission.of([]),
+      history(),
+      lineNumbers(),
+      keymap.of([...standardKeymap, ...historyKeymap]),
+      EditorView.lineWrapping,
+      EditorView.contentAttributes.of({'aria-label': 'The text of the policy', tabindex: 0}),
+      EditorView.updateListener.of(({transactions, state}) => {
+        if (transactions.some(one => one.docChanged && !one.annotation(Transaction.remote)))
+          this.props.onEdit(state.doc.toString());
+      }),
+    ];
+    this.view.setState(EditorState.create({doc, extensions}));
+  }
+
+  // Changes only the lines that differ, so that the cursor stays with its text. The change shifts
+  // the undo history, and is itself no step of it.
   merge(text) {
-    const own = this.editor.getDoc();
-    const linked = own.linkedDoc({sharedHist: false});
-    for (const {start, end, lines} of editsOf(own.getValue().split('\n'), text).toReversed()) {
+    const {doc} = this.view.state;
+    const changes = editsOf(doc.toJSON(), text).map(({start, end, lines}) => {
       const [from, to, written] =
-        end < linked.lineCount()
-          ? [{line: start, ch: 0}, {line: end, ch: 0}, [...lines, '']]
-          : [{line: start - 1}, {line: end - 1}, start ? ['', ...lines] : lines];
-      linked.replaceRange(written.join('\n'), from, to, 'merge');
-    }
-    own.unlinkDoc(linked);
+        end < doc.lines
+          ? [doc.line(start + 1).from, doc.line(end + 1).from, [...lines, '']]
+          : [start && doc.line(start).to, doc.length, start ? ['', ...lines] : lines];
+      return {from, to, insert: written.join('\n')};
+    });
+    const annotations = [Transaction.remote.of(true), Transaction.addToHistory.of(false)];
+    this.view.dispatch({changes, annotations});
   }
 
   show({file, text, remarks, line, readOnly}) {
-    const {editor} = this;
-    const replaced = text !== editor.getValue() && text !== this.text;
+    const {view} = this;
+    const replaced = text !== this.text && text !== view.state.doc.toString();
     this.text = text;
-    editor.setOption('readOnly', Boolean(readOnly));
-    if (replaced && file === this.file && !tooDifferent(editor.getValue(), text)) this.merge(text);
-    else if (replaced) {
-      editor.setValue(text);
-      editor.clearHistory(); // or Undo would bring the text of another file
-    }
+    if (replaced && file === this.file && !tooDifferent(view.state.doc.toString(), text))
+      this.merge(text);
+    else if (replaced) this.open(text);
     this.file = file;
+    if (view.state.readOnly !== readOnly)
+      view.dispatch({effects: permission.reconfigure(EditorState.readOnly.of(readOnly))});
     if (replaced || JSON.stringify(remarks) !== this.remarks) {
       this.remarks = JSON.stringify(remarks);
-      for (const mark of this.marks) mark.clear();
-      this.marks = remarks.flatMap(remark => this.mark(remark));
+      view.dispatch({effects: setRemarks.of(remarks)});
     }
-    if (line && line !== this.line) {
-      editor.setCursor(line - 1, 0);
-      editor.scrollTo(null, editor.heightAtLine(line - 1, 'local') - 60);
-      editor.focus();
-    }
+    if (line && line !== this.line) this.goTo(line);
     this.line = line;
   }
 
-  // Underlines the word, and writes the remark below its line. The server's columns count bytes.
-  mark({line: number, column, text, tone}) {
-    const line = Math.min(number, this.editor.lineCount()) - 1;
-    const source = this.editor.getLine(line);
-    const ch = new TextDecoder().decode(
-      new TextEncoder().encode(source).slice(0, column - 1),
-    ).length;
-    const end = ch + source.slice(ch).match(/^\S*/)[0].length;
-    const box = Object.assign(document.createElement('div'), {
-      className: `remark ${tone}`,
-      textContent: text,
-    });
-    return [
-      this.editor.addLineWidget(line, box),
-      this.editor.markText({line, ch}, {line, ch: end}, {className: `marked ${tone}`}),
-    ];
+  goTo(line) {
+    const {doc} = this.view.state;
+    const {from} = doc.line(Math.max(1, Math.min(Math.trunc(line), doc.lines)));
+    const effects = EditorView.scrollIntoView(from, {y: 'start', yMargin: 60});
+    this.view.dispatch({selection: {anchor: from}, effects});
+    this.view.focus();
   }
 
   render() {

@@ -205,7 +205,7 @@ function page() {
 // ---- Start --------------------------------------------------------------------------------------
 
 addEventListener('keydown', event => {
-  const typing = event.target.matches('input, textarea');
+  const typing = event.target.matches('input, textarea, .editor');
   if (event.key === 'Escape' && !(typing && event.target.value))
     document.querySelector('.panel .close')?.click();
   if (event.key !== '/' || typing) return;
