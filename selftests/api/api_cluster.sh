@@ -9,7 +9,7 @@ cp "$HERE"/openapi/package*.json "$modules/"
 if (cd "$modules" && npm ci --ignore-scripts --engine-strict --no-audit) >/dev/null 2>&1; then
     export DFW_REDOCLY=$modules/node_modules/.bin/redocly DFW_NODE_MODULES=$modules/node_modules
 else
-    echo "ok - a linter accepts the description # SKIP needs npm, and Node.js 20.19 or later"
+    echo "ok - a linter accepts the description # SKIP needs npm, and Node.js 26 or later"
 fi
 status=0
 DFW_API_SLOW=1 bash "$HERE/../api/api.sh" || status=1

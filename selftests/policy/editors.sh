@@ -68,7 +68,7 @@ is_styled() {
     style=$("$1" "$2") && [[ $style == "$3" ]] || because "it is $style"
 }
 must "VS Code's tokenizer is installed" saying npm install --prefix . --ignore-scripts --no-audit \
-    vscode-textmate@9.2.0 vscode-oniguruma@2.0.1
+    vscode-textmate@9.4.1 vscode-oniguruma@2.0.1
 while IFS='|' read -r text vim textmate; do
     it "Vim shows \"${text/\#/}\" as $vim" is_styled vim_style "$text" "$vim"
     it "...and VS Code as $textmate" is_styled textmate_style "$text" "$textmate.dfw"
