@@ -60,8 +60,8 @@ BPFTOOL ?= $(lastword bpftool $(wildcard /usr/lib/linux-tools/*/bpftool))
 BISON ?= bison
 FLEX ?= flex
 
-# Debian installs bpftool outside an ordinary user's PATH.
-export PATH := $(PATH):/usr/sbin:/sbin
+# tools/gcc.sh may have fetched a compiler. Debian installs bpftool outside an ordinary user's PATH.
+export PATH := $(addsuffix :,$(wildcard $(CURDIR)/build/gcc/default))$(PATH):/usr/sbin:/sbin
 # Python writes nothing outside build/.
 export PYTHONDONTWRITEBYTECODE := 1
 
@@ -79,20 +79,18 @@ CFLAGS ?= -O2 $(DEBUG_INFO)
 LDFLAGS ?= -Wl,-z,relro -Wl,-z,now
 # Not for builds with sanitizers, which cannot see through fortified calls.
 FORTIFY := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
-CFLAGS += -std=gnu17 -fstack-protector-strong -Wshadow $(WARNINGS) -MMD -MP
-# The tables of fields and operations rely on these errors, which are only warnings before gcc 14.
-CFLAGS += -Werror=implicit-function-declaration -Werror=incompatible-pointer-types
+CFLAGS += -std=gnu23 -fstack-protector-strong -Wshadow $(WARNINGS) -MMD -MP
 # The architecture, as libbpf's headers name it.
 MACHINE = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
 BPF_ARCH = $(patsubst aarch64,arm64,$(patsubst x86_64,x86,$(MACHINE)))
 # A cross compiler may have its own root, with the headers of its architecture.
 SYSROOT = $(shell $(CC) -print-sysroot 2>/dev/null)
-BPF_CFLAGS = -g -O2 -target bpf -mcpu=v3 -fno-strict-aliasing $(WARNINGS) -Iinclude -I. \
+BPF_CFLAGS = -std=gnu23 -g -O2 -target bpf -mcpu=v3 -fno-strict-aliasing $(WARNINGS) -Iinclude -I. \
 	$(SYSROOT:%=--sysroot=%) -I$(SYSROOT)/usr/include/$(shell $(CC) -print-multiarch) \
 	-D__TARGET_ARCH_$(BPF_ARCH) -MMD -MP
 # The output of flex and bison causes warnings.
 GENERATED_CFLAGS := -Wno-error -Wno-unused-function -Wno-shadow -Wno-unused-parameter \
-	-Wno-sign-compare
+	-Wno-sign-compare -Wno-unused-but-set-variable
 
 # A program gets only the libraries, and the members of archives, that it uses.
 LDLIBS := -lxdp -lbpf -lelf -lz -lnanomsg -lmnl -ljansson -lsodium -lmicrohttpd -lfixbuf \
@@ -138,16 +136,17 @@ all: $(LINKED) ## build everything
 
 deps: ; @: ## install the Debian packages that building needs (root)
 
-# The console's libraries are in build/npm/bundle, and its linter is in build/npm/lint.
+# The console's libraries are in build/npm/bundle, and its checkers are in build/npm/lint.
 $(B)/npm/bundle/installed: server/console/package-lock.json
 	$(call say,FETCH,$(@D))
 	$(Q)rm -rf $(@D) && tools/npm.sh $< $(@D)
 	@touch $@
-# Biome's own launcher needs Node.js, so the link leads to the program itself.
+# Their own launchers need Node.js, so the links lead to the programs themselves.
 $(B)/npm/lint/installed: server/console/package-lock.json
 	$(call say,FETCH,$(@D))
 	$(Q)rm -rf $(@D) && tools/npm.sh $< $(@D) --dev
-	$(Q)cd $(@D)/node_modules && mkdir .bin && ln -sr @biomejs/cli-*/biome .bin/
+	$(Q)cd $(@D)/node_modules && mkdir .bin && \
+		ln -sr @biomejs/cli-*/biome @typescript/*/lib/tsc .bin/
 	@touch $@
 
 ESBUILD ?= esbuild
@@ -187,7 +186,9 @@ $(call say,$(1),$<)
 @printf '%s\n' $(2) -c $< -o $@ >$@.cmd
 $(Q)$(2) $(if $(filter $(GENERATED),$<),$(GENERATED_CFLAGS)) -c $< -o $@
 endef
-$(B)/obj/%.o: %.c
+$(B)/obj/compiler-checked:
+	$(Q)CC='$(CC)' tools/gcc.sh && mkdir -p $(@D) && touch $@
+$(B)/obj/%.o: %.c | $(B)/obj/compiler-checked
 	$(call compile,CC,$(CC) $(CPPFLAGS) $(FORTIFY) $(CFLAGS))
 $(B)/%.bpf.o: %.bpf.c
 	$(call compile,BPF,$(CLANG) $(BPF_CFLAGS))

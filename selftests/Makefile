@@ -7,7 +7,7 @@ endif
 NM ?= nm
 OBJCOPY ?= objcopy
 S := $(B)/selftests
-IS_GCC := $(filter cc gcc,$(CC))
+IS_GCC := $(filter cc gcc gcc-%,$(CC))
 SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-frame-pointer -O1
 # These checks take a quarter of the compiler's time, and AddressSanitizer stops the access to which
 # each such error leads. The searching fuzzers keep them.
@@ -123,7 +123,7 @@ $(WORLD_PROGRAMS): $(S)/world/%.o: selftests/support/world/statics.ld $(B)/obj/s
 	$(Q)$(OBJCOPY) -w --redefine-sym main=$*_main -G $*_main $(REPLACEABLE:%=-G %) \
 		$(REPLACEABLE:%=-W %) --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL) $(call source_of,$(DFWD_TESTS))): \
-	private CPPFLAGS += -DPER_PROCESS=_Thread_local
+	private CPPFLAGS += -DPER_PROCESS=thread_local
 $(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
 # A copy of the daemons for each host saves a test of a cluster a tenth of its time.
 WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(S)/world/$(copy)_%.o,dfwd dfwsyncd))
@@ -180,7 +180,7 @@ TOOLS := $(addprefix $(S)/,handshakes liar frame offloads senders verifier year 
 # findings go to build/fuzz/found-NAME. clang builds build/fuzz/NAME, which searches;
 # build/selftests/fuzz/NAME only replays files.
 FUZZ_SECONDS ?= 60
-FUZZ_CFLAGS := -std=gnu17 -g1 -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
+FUZZ_CFLAGS := -std=gnu23 -g1 -O1 -fsanitize=address,undefined -fno-sanitize-recover=all -MMD -MP
 FUZZERS := $(patsubst selftests/fuzz/%_fuzz.c,%,$(wildcard selftests/fuzz/*_fuzz.c))
 SEARCHERS := $(FUZZERS:%=$(B)/fuzz/%)
 REPLAYS := $(FUZZERS:%=$(S)/fuzz/%)

@@ -6,7 +6,8 @@
 # names a package that conflicts with an installed one, as Debian's QEMU does on Proxmox VE.
 # --missing only prints the packages that it would install.
 #
-# Without apt it installs nothing, and checks for the programs and libraries themselves.
+# Without apt it installs no package, and checks for the programs and libraries themselves. For the
+# list `build` it ends with gcc.sh, which may fetch the compiler.
 #
 # build   compile dfw
 # deb     make Debian packages of it
@@ -67,7 +68,7 @@ add test chromium
 add test libclang-rt-19-dev llvm-19 # fuzzers, and the names in their stack traces
 add test bc dpkg-dev pahole # kernel modules that Debian has dropped
 
-add long ansible-core default-jdk-headless firefox-esr git npm rpm
+add long ansible-core default-jdk-headless firefox-esr git rpm
 add long libvirt-daemon-config-nwfilter
 add long fish vim zsh
 add long ipxe ovmf qemu-block-extra qemu-system-arm qemu-utils
@@ -154,9 +155,15 @@ if [[ " $* " == *" long "* ]] && ! command -v micromamba >/dev/null; then
     echo "  Put it into /usr/local/bin, as described at"
     echo "  https://mamba.readthedocs.io/en/latest/installation/micromamba-installation.html"
 fi >&2
+if [[ " $* " == *" long "* ]] &&
+    ! node -e 'process.exit(+(parseInt(process.versions.node) < 26))' 2>/dev/null; then
+    echo "deps.sh: Node.js 26 or later is missing. Some long tests need it, and its npm." >&2
+fi
+compiler=(true)
+[[ $only_print || " $* " != *" build "* ]] || compiler=("$(dirname "$0")/gcc.sh" --fetch)
 if ! command -v apt-get >/dev/null; then
     check_without_apt "$@"
-    exit 0
+    exec "${compiler[@]}"
 fi
 
 # Lists the installed packages, and the names that they provide.
@@ -167,7 +174,7 @@ there() {
 missing() { comm -23 <(printf '%s\n' "${wanted[@]}" | sort -u) <(there); }
 export LC_ALL=C
 mapfile -t missing < <(missing)
-((${#missing[@]})) || exit 0
+((${#missing[@]})) || exec "${compiler[@]}"
 if [[ $only_print ]]; then
     echo "${missing[*]}"
     exit 0
@@ -268,4 +275,4 @@ for package in "${left_out[@]}"; do
         echo "deps.sh: $package is not installed: $reason. Tests that need it are skipped" >&2
     fi
 done
-exit $status
+((status == 0)) && "${compiler[@]}"

@@ -92,10 +92,10 @@ check_tidy() {
         'policy/*.c' 'server/*.c' 'sync/*.c' "$TIDY_TESTS" 'selftests/support/classifier/*.c' \
         'selftests/support/sync_sim/*.c' 'selftests/bench/*.c' 'selftests/support/native_bpf/*.c' |
         grep -v '\.bpf\.c$' |
-        tidy -std=gnu17 -DDFW_HOST "${INCLUDES[@]}" "${DEFINES[@]}" || status=1
+        tidy -std=gnu23 -DDFW_HOST "${INCLUDES[@]}" "${DEFINES[@]}" || status=1
     named 'bpf/*.bpf.c' 'selftests/*.bpf.c' |
-        tidy -O2 -target bpf -mcpu=v3 -Iinclude -I. "-I/usr/include/$(gcc -print-multiarch)" ||
-        status=1
+        tidy -std=gnu23 -O2 -target bpf -mcpu=v3 -Iinclude -I. \
+            "-I/usr/include/$(gcc -print-multiarch)" || status=1
     return $status
 }
 tidy() {
@@ -110,15 +110,13 @@ tidy() {
 
 # Byte order (__be16, __be32) and address spaces, which the compiler does not tell apart.
 # Each file gets its own process: sparse carries state from one file to the next, and then fails
-# on the second file that includes GLib. sparse takes an enum of one byte for four, so the
-# assertions on sizes are left to the compiler.
+# on the second file that includes GLib. tools/sparse.h teaches it the words of C23.
 check_sparse() {
     local found
     found=$(named 'libdfw/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
         'common/*.c' 'import/*.c' 'ops/*.c' 'server/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
-        "${INCLUDES[@]/-isystem/-I}" \
-        '-D_Static_assert(...)=_Static_assert(1, "")' "${DEFINES[@]}" 2>&1 |
+        -include tools/sparse.h "${INCLUDES[@]/-isystem/-I}" "${DEFINES[@]}" 2>&1 |
         grep -v -e "^$BUILD/" -e ': note: in included file')
     [[ -z $found ]] || { echo "$found"; return 1; }
 }
@@ -212,13 +210,13 @@ new_files() {
     return 0
 }
 
-# linter PROGRAM ARGUMENT...: runs ruff, mypy or tsc. Debian 12 has no ruff, and its other two are
-# too old, so they come from conda-forge.
+# linter PROGRAM ARGUMENT...: runs ruff or mypy. Debian 12 has no ruff, and its mypy is too old, so
+# they come from conda-forge.
 linter() {
     local folder=$PWD/$BUILD/linters
     if [[ ! -e $folder/installed ]]; then
         command -v micromamba >/dev/null || { echo "this check needs micromamba"; return 1; }
-        micromamba create -y -q -p "$folder" -c conda-forge ruff=0.16 mypy=2.3 typescript=5.9 &&
+        micromamba create -y -q -p "$folder" -c conda-forge ruff=0.16 mypy=2.3 &&
             touch "$folder/installed" || return 1
     fi
     micromamba run -p "$folder" "$@"
@@ -243,15 +241,15 @@ check_python() {
 # TypeScript checks the console's new files by their JSDoc comments. It also reads the older files
 # that they import, but its findings there do not count.
 check_typescript() {
-    local files project=$BUILD/tsconfig.json found
+    local files project=$BUILD/tsconfig.json tsc=$BUILD/npm/lint/node_modules/.bin/tsc found
     mapfile -t files < <(named 'server/console/*.js' | new_files)
     ((${#files[@]})) || return 0
     jq -n --args '{files: [$ARGS.positional[] | "../" + .], compilerOptions: {allowJs: true,
         checkJs: true, strict: true, noEmit: true, skipLibCheck: true, target: "esnext",
         module: "preserve", types: [], paths: {"*": ["./npm/bundle/node_modules/*"]}}}' \
         "${files[@]}" >"$project"
-    linter tsc --version >/dev/null || return 1
-    found=$(linter tsc --project "$project" | grep '^[^ ]' | grep -vFf tools/unchecked)
+    make -s $BUILD/npm/lint/installed && "$tsc" --version >/dev/null || return 1
+    found=$("$tsc" --project "$project" | grep '^[^ ]' | grep -vFf tools/unchecked)
     [[ -z $found ]] || { echo "$found"; return 1; }
 }
 

@@ -32,6 +32,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2 # for GCC 16
+        with:
+          init-shell: none
       - uses: azure/setup-helm@v4
       - run: make release
         env:

@@ -43,14 +43,13 @@ jobs:
         with:
           fetch-depth: 0 # the tests of upgrades build the previous release
           persist-credentials: false
-      - if: inputs.goal == 'check-long'
-        uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v2 # for GCC 16
         with:
           init-shell: none
       - if: inputs.goal == 'check-long'
         uses: actions/setup-node@v4
         with:
-          node-version: 22
+          node-version: 26
       # Without privileges, `make check` would leave out the tests with real packets, and succeed.
       - run: tools/privileges.sh
       - run: make ${{ inputs.goal }} ARGS="--shard ${{ matrix.shard }}/${{ strategy.job-total }}"

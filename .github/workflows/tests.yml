@@ -39,6 +39,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: mamba-org/setup-micromamba@v2 # for GCC 16
+        with:
+          init-shell: none
       - run: make deb
       - uses: actions/upload-artifact@v4
         with:

@@ -16,7 +16,8 @@ License:       GPL-2.0-only
 Source0:       dfw-%{version}.tar.gz
 # These packages have been built and run only on Debian. RHEL 9's libcurl and SQLite are
 # too old. docs/how-to/install.md has the oldest tested version of each library.
-BuildRequires: bison bpftool clang >= 19 flex gcc jq make pkgconfig /usr/bin/curl /usr/bin/esbuild
+BuildRequires: bison bpftool clang >= 19 flex gcc >= 16 jq make pkgconfig
+BuildRequires: /usr/bin/curl /usr/bin/esbuild
 BuildRequires: libbpf-devel >= 1.1 libcurl-devel >= 7.87 libxdp-devel >= 1.3 sqlite-devel >= 3.36
 BuildRequires: cjose-devel elfutils-libelf-devel expat-devel glib2-devel gnutls-devel jansson-devel
 BuildRequires: libcap-ng-devel libcsv-devel libfixbuf-devel libmicrohttpd-devel libmnl-devel libpcap-devel

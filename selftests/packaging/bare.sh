@@ -1,7 +1,7 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # bare.sh [SUITE [demo|packages|check]]: types the README's commands on a terminal of a bare Debian,
-# by default trixie, that has only this tree, make and sudo. The last word says which:
+# by default trixie, that has only this tree, make, micromamba and sudo. The last word says which:
 #
 #   demo       `make demo`. This is the default for this machine's own release of Debian, whose
 #              packages the other tests build and use
@@ -18,6 +18,7 @@ need_root
 SUITE=${1:-trixie}
 UP_TO=${2:-packages}
 ! grep -qx "VERSION_CODENAME=$SUITE" /etc/os-release || UP_TO=${2:-demo}
+MICROMAMBA=$(command -v micromamba) || skip_all "needs micromamba"
 export DFW_BUILD=$BUILD
 reason=$("$HERE/support/nspawn/machine.sh" need "$SUITE") || skip_all "$reason"
 # shellcheck source=selftests/support/nspawn/tests.sh
@@ -63,6 +64,7 @@ share_registry() {
 bare() {
     saying "$MACHINE" new "$M" "$SUITE" && mkdir "$TREE" &&
         tar c -C "$ROOT" --exclude=./build --exclude=./.git . | tar x -C "$TREE" &&
+        install "$MICROMAMBA" "$M/root/usr/local/bin" &&
         share_registry && types "apt-get update -qq" && installs make "$SUDO" || return 1
     [[ -z $SUDO ]] || printf 'Defaults %s\n' 'env_keep += "APT_CONFIG DFW_CONSOLE"' '!fqdn' \
         >"$M/root/etc/sudoers.d/test"
@@ -99,6 +101,8 @@ it "it has installed at most 300 packages" test "$added" -le 300
 it "their services are disabled, and the machine's own are not" \
     types "! systemctl is-enabled nginx postgresql && systemctl is-enabled fail2ban"
 it "it leaves no objects that the packages would take" test ! -e "$TREE/build/obj"
+it "its daemon looks for no library in the tree" \
+    types "readelf -d build/demo/dfwd >/tmp/dynamic && ! grep -E 'RPATH|RUNPATH' /tmp/dynamic"
 [[ $UP_TO != demo ]] || exit 0
 
 FIRST=$(sed -n '/ in five commands:$/,/^Now /s/^    //p' "$ROOT/README.md" | head -n 1)

@@ -18,6 +18,7 @@ it "Ubuntu 24.04 gets bpftool from the kernel's tools" wants noble linux-tools-g
 it "Ubuntu 26.04 has a package for it" wants resolute bpftool linux-tools-generic
 
 mkdir "$TMP"/{bin,pc} && ln -s /usr/bin/* "$TMP/bin" && rm -f "$TMP"/bin/{apt*,dpkg*,micromamba}
+ln -sf "$(command -v cc)" "$TMP/bin/cc"
 without_apt() { PATH=$TMP/bin PKG_CONFIG_LIBDIR=$TMP/pc "$DEPS" "$@"; }
 for folder in $(pkg-config --variable pc_path pkg-config | tr : ' '); do
     cp -n "$folder"/*.pc "$TMP/pc" 2>/dev/null
@@ -25,6 +26,8 @@ done
 it "without apt, the build goes on if everything is there" saying without_apt build
 it "the long tests name micromamba, and where to get it" \
     refuses 0 "https://.*micromamba" without_apt long
+printf '#!/bin/sh\necho 15.2.0\n' >"$TMP/old-cc" && chmod +x "$TMP/old-cc"
+CC=$TMP/old-cc it "a compiler before GCC 16 is refused" refuses 1 "needs GCC 16" without_apt build
 
 rm "$TMP"/bin/{bison,clang*} "$TMP/pc/nanomsg.pc"
 sed -i 's/^Version:.*/Version: 3.34.1/' "$TMP/pc/sqlite3.pc"

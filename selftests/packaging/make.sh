@@ -8,7 +8,7 @@ need_root
 TREE=$TMP/tree
 mkdir -p "$TREE"/{selftests,server,tools} && chmod 0755 "$TMP" &&
     cp -r "$ROOT"/{Makefile,common,include,libdfw,packaging} "$TREE" &&
-    cp -r "$ROOT/server/console" "$TREE/server" && cp "$ROOT/tools/npm.sh" "$TREE/tools" &&
+    cp -r "$ROOT/server/console" "$TREE/server" && cp "$ROOT"/tools/{gcc,npm}.sh "$TREE/tools" &&
     cp "$ROOT/selftests/Makefile" "$TREE/selftests" && ln -s /bin/true "$TREE/tools/deps.sh" &&
     chown -R nobody: "$TREE" || exit 1
 MAKE=(env -u MAKEFLAGS -u MAKELEVEL -u SECOND_MAKE make -s -C "$TREE")
@@ -23,6 +23,9 @@ cleans() {
 }
 it "after sudo make, the tree's owner can make clean" cleans deps build/obj/common/base/uuid.o
 it "...also after a failure" cleans -k build/obj/common/base/uuid.o no-such-goal
+printf '#!/bin/sh\necho 15.2.0\n' >"$TMP/old-cc" && chmod +x "$TMP/old-cc"
+it "a compiler before GCC 16 is refused" \
+    refuses 2 "needs GCC 16" "${MAKE[@]}" CC="$TMP/old-cc" build/obj/common/base/uuid.o
 parallel() {
     "${MAKE[@]}" -n deps 2>&1 | grep -q -- "-j$(nproc) deps" || because "there is no -j"
 }
@@ -43,9 +46,9 @@ it "the build fails if it cannot download the console's libraries" fails_offline
 it "...from the registry that the environment names" \
     fails_offline "$TMP/mirror/" "npm_config_registry=file://$TMP/mirror"
 forged() {
-    local folder=$TMP/registry/@dagrejs/dagre/- version
-    version=$(jq -r '.dependencies["@dagrejs/dagre"]' "$ROOT/server/console/package.json") &&
-        mkdir -p "$folder" && tar czf "$folder/dagre-$version.tgz" -C "$TREE" tools &&
+    local folder=$TMP/registry/@codemirror/commands/- version
+    version=$(jq -r '.dependencies["@codemirror/commands"]' "$ROOT/server/console/package.json") &&
+        mkdir -p "$folder" && tar czf "$folder/commands-$version.tgz" -C "$TREE" tools &&
         fails_offline "does not match its checksum"
 }
 it "...or if one has been tampered with" forged

@@ -260,7 +260,7 @@ ARM64_HEADERS=(libbpf-dev libc6-dev libcurl4-openssl-dev libelf-dev libfixbuf-de
     libcjose-dev libcap-ng-dev libcsv-dev libseccomp-dev libssl-dev
     libexpat1-dev libgnutls28-dev libpcap0.8-dev libsqlite3-dev libxdp-dev linux-libc-dev
     zlib1g-dev)
-CROSS_COMPILER=({binutils,cpp-12,gcc-12}-aarch64-linux-gnu libgcc-{12-dev,s1}-arm64-cross)
+CROSS_COMPILER=({binutils,cpp-16,gcc-16}-aarch64-linux-gnu libgcc-16-dev-arm64-cross)
 
 # arm64 SERIES
 arm64() {
@@ -269,20 +269,29 @@ arm64() {
     mapfile -t libraries < <(needed_by "${ARM64_PROGRAMS[@]}" "${ARM64_HEADERS[@]}" |
         grep -E '^(lib|zlib)' | grep -Ev 'perl|python')
     unpack_into "$tree/root" "${ARM64_PROGRAMS[@]}" "${ARM64_HEADERS[@]}" "${libraries[@]}" &&
-        suites bookworm bookworm && unpack_into "$tree/cross" "${CROSS_COMPILER[@]}" || return 1
+        suites sid sid || return 1
+    mapfile -t libraries < <(needed_by {binutils,cpp-16}-aarch64-linux-gnu |
+        grep -E '^(lib|zlib)')
+    unpack_into "$tree/cross" "${CROSS_COMPILER[@]}" "${libraries[@]}" || return 1
     rm -r "$tree"/*.debs
     ln -s nc.openbsd "$tree/root/bin/nc"
     # An absolute link would lead to this machine's own files.
     find "$tree/root" -lname '/*' | while read -r link; do
         ln -s -f -n -r "$tree/root$(readlink "$link")" "$link"
     done
+    # The tools are sid's, and run with sid's C library. gcc's -wrapper does not reach the linker,
+    # so this script also runs as real-ld, a name that collect2 prefers.
     cat >"$tree/cc" <<'END'
 #!/bin/bash
 tree=$(cd "$(dirname "$0")" && pwd)
-LD_LIBRARY_PATH=$tree/cross/usr/lib/x86_64-linux-gnu \
-    exec "$tree/cross/usr/bin/aarch64-linux-gnu-gcc-12" --sysroot="$tree/root" "$@"
+libraries=$tree/cross/usr/lib/x86_64-linux-gnu
+tools=$tree/cross/usr/bin/aarch64-linux-gnu
+loader=("$libraries/ld-linux-x86-64.so.2" --library-path "$libraries")
+[[ $0 != */real-ld ]] || exec "${loader[@]}" "$tools-ld" "$@"
+exec "${loader[@]}" "$tools-gcc-16" --sysroot="$tree/root" -B "$tree" \
+    -wrapper "$(IFS=, && echo "${loader[*]}")" "$@"
 END
-    chmod +x "$tree/cc"
+    chmod +x "$tree/cc" && ln -s cc "$tree/real-ld"
 }
 
 # ---- the cache -----------------------------------------------------------------------------------
