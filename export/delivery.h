@@ -2,7 +2,6 @@
 #ifndef DFW_EXPORT_DELIVERY_H
 #define DFW_EXPORT_DELIVERY_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFW_EXPORT_EXPORTED_FLOW_H
 #define DFW_EXPORT_EXPORTED_FLOW_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "libdfw/pins/event_records.h"

@@ -74,7 +74,7 @@ struct ipfix_record {
 	fbVarfield_t name;
 	fbVarfield_t network;
 };
-_Static_assert(offsetof(struct ipfix_record, vport) == 112, "the record has holes");
+static_assert(offsetof(struct ipfix_record, vport) == 112, "the record has holes");
 
 /* The optional parts of a record. Its template's id is FIRST_TEMPLATE plus their sum. */
 enum shape {

@@ -2,7 +2,6 @@
 #ifndef DFW_POLICY_FOLLOWED_H
 #define DFW_POLICY_FOLLOWED_H
 
-#include <stdbool.h>
 #include <string.h>
 
 #include "policy/policy.h"

@@ -16,7 +16,6 @@
  * traffic of its vports. It is "crowded out" if it is closed only because all tenants together have
  * too many classes. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>

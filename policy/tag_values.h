@@ -2,7 +2,6 @@
 #ifndef DFW_POLICY_TAG_VALUES_H
 #define DFW_POLICY_TAG_VALUES_H
 
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

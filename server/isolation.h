@@ -5,8 +5,6 @@
 /* Keeps the keys of the certificate authorities from dfw-api, although parts of it run as root. No
  * process that reads a client's bytes can open them. The functions return 0 or fail(). */
 
-#include <stdbool.h>
-
 /* Moves the server's main process into a mount namespace of its own. */
 int enter_own_mounts(void);
 /* Hides the folders of keys and the sockets of other services, and drops needless capabilities.

@@ -23,7 +23,7 @@
 #define SHRINK_MS	    2000
 #define SHRINK_ITEMS_PER_MS 64
 
-_Static_assert(FLOW_RECORD_BYTES + 2 * WIRE_VARINT <= ITEM_BYTES, "an item holds any entry");
+static_assert(FLOW_RECORD_BYTES + 2 * WIRE_VARINT <= ITEM_BYTES, "an item holds any entry");
 
 enum item_kind { ITEM_GAP, ITEM_YOUNG, ITEM_LOGGED, ITEM_DEFERRED, ITEM_TOMBSTONE };
 

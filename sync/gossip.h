@@ -2,8 +2,6 @@
 #ifndef SYNC_GOSSIP_H
 #define SYNC_GOSSIP_H
 
-#include <stdbool.h>
-
 #include "sync/env.h"
 #include "common/base/util.h"
 

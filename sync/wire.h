@@ -2,7 +2,6 @@
 #ifndef SYNC_WIRE_H
 #define SYNC_WIRE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <string.h>
@@ -90,7 +89,7 @@ static inline void get_bytes(struct reader *reader, void *bytes, size_t nr)
 
 /* All machines that dfw runs on are little endian; the assert is here so that a port to another one
  * notices. */
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the wire is little endian");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the wire is little endian");
 
 #define WIRE_INTEGER(name, type)                                          \
 	static inline void put_##name(struct writer *writer, type value)  \

@@ -80,7 +80,7 @@ static __always_inline __u32 challenge_number(const struct dfw_secrets *secret,
 		secret->syn[1] ^ 0x7465646279746573ULL,
 	};
 
-	_Static_assert(sizeof(*key) == 5 * sizeof(__u64), "the key is hashed by words");
+	static_assert(sizeof(*key) == 5 * sizeof(__u64), "the key is hashed by words");
 	for (int i = 0; i < 6; i++) {
 		__u64 word = i < 5 ? words[i] : (slot & 0xffffff) | (sizeof(*key) + 3ULL) << 56;
 

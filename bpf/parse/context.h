@@ -66,7 +66,6 @@ enum gso_type {
 #include "selftests/support/native_bpf/host_context.h"
 #else
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <linux/bpf.h>

@@ -315,7 +315,7 @@ static __always_inline void packet_take_switches(struct packet *p,
 /* The compiler clears by whole words only if it is told the alignment. */
 #define PACKET_CLEAR_FROM(p, member)                                                            \
 	({                                                                                      \
-		_Static_assert(offsetof(struct packet, member) % 8 == 0, "begins a word");      \
+		static_assert(offsetof(struct packet, member) % 8 == 0, "begins a word");       \
 		__builtin_memset(                                                               \
 			__builtin_assume_aligned((char *)(p) + offsetof(struct packet, member), \
 						 8),                                            \
@@ -412,7 +412,7 @@ static __always_inline void addr_from_v4(struct dfw_addr *to, __be32 v4)
 static __always_inline void key_end(struct dfw_flow_key *key, __u16 local_port, __u16 remote_port,
 				    __u16 vlan, __u8 protocol)
 {
-	_Static_assert(offsetof(struct dfw_flow_key, local_port) % 8 == 0, "the key's last word");
+	static_assert(offsetof(struct dfw_flow_key, local_port) % 8 == 0, "the key's last word");
 	*(__u64 *)&key->local_port =
 		(__u64)local_port << WORD_SHIFT(0, 2) | (__u64)remote_port << WORD_SHIFT(2, 2) |
 		(__u64)vlan << WORD_SHIFT(4, 2) | (__u64)protocol << WORD_SHIFT(6, 1);
@@ -593,8 +593,8 @@ static __always_inline struct dfw_addr *packet_end(struct packet *p, __u32 direc
 {
 	__u32 index = (direction ^ DFW_OUT) & 1;
 
-	_Static_assert(offsetof(struct dfw_flow_key, remote) == sizeof(struct dfw_addr),
-		       "remote must follow local");
+	static_assert(offsetof(struct dfw_flow_key, remote) == sizeof(struct dfw_addr),
+		      "remote must follow local");
 	barrier_var(index);
 	return &p->key.local + index;
 }

@@ -54,7 +54,7 @@ struct text {
 	__u8 fields;	/* delimiters seen so far */
 	__u8 bytes[TEXT_PART];
 };
-_Static_assert(sizeof(struct text) <= SCRATCH_BYTES, "must fit the scratch");
+static_assert(sizeof(struct text) <= SCRATCH_BYTES, "must fit the scratch");
 
 #define TEXT_WORD(a, b, c, d) ((__u32)(a) << 24 | (b) << 16 | (c) << 8 | (d))
 

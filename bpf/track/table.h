@@ -81,12 +81,12 @@ static __always_inline void table_delete(void *tables, __u32 slot, const void *k
 }
 
 /* Copies all of a value but its first four bytes, which are the lock. */
-#define COPY_BEHIND_LOCK(to, from)                                                 \
-	({                                                                         \
-		_Static_assert(sizeof(*(to)) == sizeof(*(from)), "the same type"); \
-		((__u32 *)(to))[1] = ((const __u32 *)(from))[1];                   \
-		for (unsigned int word = 1; word < sizeof(*(to)) / 8; word++)      \
-			((__u64 *)(to))[word] = ((const __u64 *)(from))[word];     \
+#define COPY_BEHIND_LOCK(to, from)                                                \
+	({                                                                        \
+		static_assert(sizeof(*(to)) == sizeof(*(from)), "the same type"); \
+		((__u32 *)(to))[1] = ((const __u32 *)(from))[1];                  \
+		for (unsigned int word = 1; word < sizeof(*(to)) / 8; word++)     \
+			((__u64 *)(to))[word] = ((const __u64 *)(from))[word];    \
 	})
 
 /* Has the timeout of this state passed since `last_seen_ns`? */

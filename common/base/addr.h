@@ -2,7 +2,6 @@
 #ifndef DFW_ADDR_H
 #define DFW_ADDR_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

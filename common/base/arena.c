@@ -50,7 +50,7 @@ struct arena_cleanup {
 	void *object;
 };
 
-static _Thread_local jmp_buf *innermost_try;
+static thread_local jmp_buf *innermost_try;
 
 int arena_try(int (*work)(void *data), void *data)
 {

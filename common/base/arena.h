@@ -70,15 +70,15 @@ char *memory_stream_close(struct memory_stream *stream, struct arena *arena);
 
 /* Returns a new, zeroed last item. Without an arena (NULL) the items are malloc'd, and the caller's
  * to free. */
-#define list_push(arena, list)                                                                     \
-	((__typeof__((list)->items))list_push_bytes((arena), (void **)&(list)->items, &(list)->nr, \
-						    &(list)->capacity, sizeof(*(list)->items)))
+#define list_push(arena, list)                                                                 \
+	((typeof((list)->items))list_push_bytes((arena), (void **)&(list)->items, &(list)->nr, \
+						&(list)->capacity, sizeof(*(list)->items)))
 void *list_push_bytes(struct arena *arena, void **items, size_t *nr, size_t *capacity,
 		      size_t bytes);
 
 /* Declares `item`, and points it at each item of *list in turn. */
-#define list_for_each(item, list)                              \
-	for (__typeof__(*(list)->items) *item = (list)->items; \
+#define list_for_each(item, list)                          \
+	for (typeof(*(list)->items) *item = (list)->items; \
 	     item && item < (list)->items + (list)->nr; item++)
 
 /* Sorts a list by a function as for qsort(). Items that compare equal keep their order. */

@@ -18,7 +18,7 @@ struct dict_entry {
 /* The seed differs for each process, so that nobody can choose keys that share a bucket. */
 static uint64_t hash_key(const char *key)
 {
-	static _Thread_local uint64_t seed;
+	static thread_local uint64_t seed;
 
 	if (!seed)
 		seed = hash_bytes(0, (const void *)getauxval(AT_RANDOM), 16);

@@ -29,8 +29,8 @@ struct dict {
 	}
 
 /* The type of a dictionary's values. The comma operator drops the `const` of a const dictionary. */
-#define DICT_VALUE(d) __typeof__(((void)0, (d)->value_type))
-#define DICT_BASE(d)  ((__typeof__((d)->dict) *)(d))
+#define DICT_VALUE(d) typeof(((void)0, (d)->value_type))
+#define DICT_BASE(d)  ((typeof((d)->dict) *)(d))
 
 #define _cleanup_dict_ _cleanup_(dict_clear)
 

@@ -5,7 +5,6 @@
 /* Assigns the positions of a fixed array of records that several owners share. Once all are used,
  * the owner with the most records loses its oldest one, so a flood displaces only its own. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

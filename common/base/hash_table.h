@@ -5,7 +5,6 @@
 /* A hash table from bytes to pointers, stored in an arena. A zeroed table is empty. Keys are not
  * copied. */
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

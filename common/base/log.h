@@ -2,7 +2,6 @@
 #ifndef DFW_LOG_H
 #define DFW_LOG_H
 
-#include <stdbool.h>
 #include <syslog.h>
 
 /* Logging to stderr, a line a message. Under systemd ($JOURNAL_STREAM) each line begins with its

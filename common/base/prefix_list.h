@@ -8,7 +8,6 @@
  * Functions with an int result return 0 or -ENOMEM, unless their comment says otherwise. */
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

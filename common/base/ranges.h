@@ -8,7 +8,6 @@
  * and are stored in an arena.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFW_RATE_H
 #define DFW_RATE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A token bucket. A zeroed one has been filling since boot. */

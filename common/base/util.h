@@ -3,7 +3,6 @@
 #define DFW_UTIL_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -20,11 +19,11 @@
 #define _cleanup_close_	 _cleanup_(cleanup_close)
 #define _cleanup_fclose_ _cleanup_(cleanup_fclose)
 
-#define TAKE_PTR(ptr)                           \
-	({                                      \
-		__typeof__(ptr) _taken = (ptr); \
-		(ptr) = NULL;                   \
-		_taken;                         \
+#define TAKE_PTR(ptr)                       \
+	({                                  \
+		typeof(ptr) _taken = (ptr); \
+		(ptr) = NULL;               \
+		_taken;                     \
 	})
 #define TAKE_FD(fd)                \
 	({                         \
@@ -103,8 +102,7 @@ static inline int array_double(void *pointer, size_t *capacity, size_t first, si
  * array gets `first` elements, and a full one doubles. Returns 0, or -ENOMEM with nothing
  * changed. */
 #define ARRAY_GROW(array, nr, capacity, first) \
-	((nr) < *(capacity) ? 0                \
-			    : array_double(array, capacity, first, sizeof(__typeof__(**(array)))))
+	((nr) < *(capacity) ? 0 : array_double(array, capacity, first, sizeof(typeof(**(array)))))
 
 static inline int64_t sooner_of(int64_t a, int64_t b)
 {

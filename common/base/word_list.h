@@ -2,7 +2,6 @@
 #ifndef DFW_WORD_LIST_H
 #define DFW_WORD_LIST_H
 
-#include <stdbool.h>
 #include <string.h>
 
 /* Whether `word` is among the words of `list`, which spaces separate. Either may be NULL. */

@@ -14,7 +14,6 @@
  * memory that is freed all at once.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/base/arena.h"
@@ -96,7 +95,7 @@ static inline uint64_t codec_value(struct codec *codec, uint64_t value, uint64_t
 	do {                                                                          \
 		const uint64_t _number = codec_value(codec, (uint64_t)(lvalue), max); \
                                                                                       \
-		codec_set(codec, lvalue, (__typeof__(lvalue))_number);                \
+		codec_set(codec, lvalue, (typeof(lvalue))_number);                    \
 	} while (0)
 #define codec_bool(codec, lvalue) codec_number(codec, lvalue, 1)
 /* Codes an index into an array of `nr` elements. The decoder rejects one that is out of range. */

@@ -122,8 +122,8 @@ struct audience {
 /* ---- Declaring types ------------------------------------------------------------------------- */
 
 /* Declares the type `name`, whose descriptor one .c file defines. */
-#define TYPE_DECLARE(name, c_type)               \
-	typedef __typeof__(c_type) ctype_##name; \
+#define TYPE_DECLARE(name, c_type)           \
+	typedef typeof(c_type) ctype_##name; \
 	extern const struct value_type type_##name
 
 #define LIST_DECLARE(name)           \

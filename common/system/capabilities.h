@@ -3,7 +3,6 @@
 #define DFW_CAPABILITIES_H
 
 #include <cap-ng.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <sys/prctl.h>
 

@@ -3,7 +3,6 @@
 #define DFW_DEVICE_NAME_H
 
 #include <net/if.h>
-#include <stdbool.h>
 
 /* Linux allows almost any bytes in a network device's name, but JSON holds only UTF-8. So dfw
  * escapes each byte that is not valid UTF-8 as a slash and two hexadecimal digits: "tap/ff". No

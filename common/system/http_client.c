@@ -89,7 +89,7 @@ struct http_call {
 	X(url_get)             \
 	X(url_set)
 
-#define CURL_MEMBER(name) __typeof__(&curl_##name) name;
+#define CURL_MEMBER(name) typeof(&curl_##name) name;
 static struct {
 	CURL_FUNCTIONS(CURL_MEMBER)
 	bool loaded;

@@ -2,7 +2,6 @@
 #ifndef DFW_HTTP_CLIENT_H
 #define DFW_HTTP_CLIENT_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFW_LOOP_H
 #define DFW_LOOP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/epoll.h>
 

@@ -69,7 +69,7 @@ int netlink_mark_stale(const struct nlmsghdr *header, void *stale)
 /* A cached socket for rtnetlink requests. A request removes it from the cache while it runs,
  * because its callback may send a request, too. After an error the socket is closed, since it may
  * hold unread replies. */
-static _Thread_local struct mnl_socket *idle_socket;
+static thread_local struct mnl_socket *idle_socket;
 
 static int request_all(int bus, struct nlmsghdr *request, mnl_cb_t callback, void *data)
 {

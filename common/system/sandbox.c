@@ -50,11 +50,11 @@ struct sandbox {
 static bool enabled, is_child;
 static _Atomic struct sandbox_limits usual_limits;
 static _Atomic uint64_t failures[SANDBOX_FAILURES];
-static _Thread_local bool bypassed, reusing, any_failed;
-static _Thread_local struct sandbox *idle_child;
-static _Thread_local enum sandbox_failure last_failure;
-static _Thread_local struct sandbox_limits last_limits;
-static _Thread_local struct sandbox_task *current_task;
+static thread_local bool bypassed, reusing, any_failed;
+static thread_local struct sandbox *idle_child;
+static thread_local enum sandbox_failure last_failure;
+static thread_local struct sandbox_limits last_limits;
+static thread_local struct sandbox_task *current_task;
 
 void sandbox_init(char **argv)
 {
@@ -109,7 +109,7 @@ enum sandbox_failure sandbox_last_failure(void)
 
 const char *sandbox_failure_text(void)
 {
-	static _Thread_local char text[80];
+	static thread_local char text[80];
 
 	switch (last_failure) {
 	case SANDBOX_NO_START:

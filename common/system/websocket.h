@@ -5,7 +5,6 @@
 /* Decodes the frames that a WebSocket server sends (RFC 6455, 5.2), for a client that only listens.
  * Debian 12's libcurl is built without WebSockets. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

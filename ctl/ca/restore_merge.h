@@ -2,8 +2,6 @@
 #ifndef DFWCTL_RESTORE_MERGE_H
 #define DFWCTL_RESTORE_MERGE_H
 
-#include <stdbool.h>
-
 /*
  * Prepares the backup that was unpacked into the folder `restored` to replace the instance's state
  * in the folder `present`, which is only read. Whatever is intact and newer there is copied into

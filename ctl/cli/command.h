@@ -7,7 +7,6 @@
  * from `commands`.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "ops/rpc/operation.h"

@@ -2,8 +2,6 @@
 #ifndef DFWCTL_ERROR_OUTPUT_H
 #define DFWCTL_ERROR_OUTPUT_H
 
-#include <stdbool.h>
-
 #include <jansson.h>
 
 /* Prints a line such as "FILE:LINE:COLUMN: ..." on stderr, without the prefix "dfwctl:". */

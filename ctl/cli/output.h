@@ -4,7 +4,6 @@
 
 /* Formats values: exactly for JSON, and rounded for text output. */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <jansson.h>

@@ -5,7 +5,6 @@
 /* Aligned tables on stdout. The cells determine the column widths. A long table is printed in parts
  * to save memory, so its columns may widen on the way. */
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "ctl/cli/command.h"

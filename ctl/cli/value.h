@@ -5,7 +5,6 @@
 /* Validates command-line values. Each check_*() returns NULL for a valid value, or else an error
  * text. The comments say what is accepted. */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 const char *check_instance(const char *value);

@@ -169,7 +169,7 @@
 TOPICS(DECLARE_TOPIC)
 
 /* Check at compile time that each cluster-wide operation in list.h has a command in TOPICS. */
-#define CLUSTER(process, name, role) _Static_assert(sizeof(name##_command), "see TOPICS");
+#define CLUSTER(process, name, role) static_assert(sizeof(name##_command), "see TOPICS");
 #define CALLER(name)
 #define DFWD(name)
 #define DFWSYNCD(name)

@@ -7,7 +7,6 @@
  * A view is one of its screens: vports, flows, rules or drops. It has text columns followed by
  * number columns. A sample is one reading of a view's rows. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

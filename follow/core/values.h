@@ -13,7 +13,7 @@
 void *counted_alloc(size_t bytes);
 struct arena *counted_arena(void *value);
 /* Takes a further reference, and returns `value`. */
-#define counted_ref(value) ((__typeof__(value))counted_take_reference(value))
+#define counted_ref(value) ((typeof(value))counted_take_reference(value))
 void *counted_take_reference(const void *value);
 /* Drops a reference. `value` may be NULL. */
 void counted_unref(void *value);
@@ -82,9 +82,9 @@ void tags_add(struct arena *arena, struct string_map *tags, const char *key, con
 	((list)->nr = keyed_sort_items((list)->items, (list)->nr, sizeof(*(list)->items)))
 size_t keyed_sort_items(void *items, size_t nr, size_t item_bytes);
 /* Returns the item with that key by binary search, or NULL. */
-#define keyed_find(list, key)                                                  \
-	((__typeof__((list)->items))keyed_find_item((list)->items, (list)->nr, \
-						    sizeof(*(list)->items), key))
+#define keyed_find(list, key)                                                                      \
+	((typeof((list)->items))keyed_find_item((list)->items, (list)->nr, sizeof(*(list)->items), \
+						key))
 void *keyed_find_item(const void *items, size_t nr, size_t item_bytes, const char *key);
 
 #endif

@@ -5,7 +5,6 @@
 /* Keeps the plugin dfw-cni in the CNI configuration of the pod network. */
 
 #include <limits.h>
-#include <stdbool.h>
 
 struct cni_chain {
 	const char *folder; /* such as /etc/cni/net.d */

@@ -13,21 +13,21 @@
 
 /* Expands to the code that sets one field of *out from the JSON `object`, if the field is declared
  * with READ_BY(function). Fields declared with FROM(path) are set by kube_read_rows() instead. */
-#define READ_FIELD(type, member, role, help, ...)                                               \
-	{                                                                                       \
-		_Static_assert(BEGINS_WITH(#__VA_ARGS__, "FROM(\"/") ||                         \
-				       BEGINS_WITH(#__VA_ARGS__, "READ_BY("),                   \
-			       "the field " #member " needs FROM(/path) or READ_BY(function)"); \
-		ctype_##type *value = &out->member;                                             \
-		FIRST_OPTION(RUN_##__VA_ARGS__);                                                \
+#define READ_FIELD(type, member, role, help, ...)                                              \
+	{                                                                                      \
+		static_assert(BEGINS_WITH(#__VA_ARGS__, "FROM(\"/") ||                         \
+				      BEGINS_WITH(#__VA_ARGS__, "READ_BY("),                   \
+			      "the field " #member " needs FROM(/path) or READ_BY(function)"); \
+		ctype_##type *value = &out->member;                                            \
+		FIRST_OPTION(RUN_##__VA_ARGS__);                                               \
 	}
 #define FIRST_OPTION(option, ...) option
 #define RUN_FROM(pointer)	  (void)value
 #define RUN_READ_BY(function)	  *value = function(arena, object)
 
-#define CHECK_BUILT(type, member, role, help, ...)         \
-	_Static_assert(BEGINS_WITH(#__VA_ARGS__, "BUILT"), \
-		       "set the field " #member " where its record is built, and mark it BUILT");
+#define CHECK_BUILT(type, member, role, help, ...)        \
+	static_assert(BEGINS_WITH(#__VA_ARGS__, "BUILT"), \
+		      "set the field " #member " where its record is built, and mark it BUILT");
 KUBE_NAMED_PORT_FIELDS(CHECK_BUILT)
 KUBE_HOST_PORT_FIELDS(CHECK_BUILT)
 KUBE_VM_NIC_FIELDS(CHECK_BUILT)

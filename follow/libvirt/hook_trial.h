@@ -2,8 +2,6 @@
 #ifndef DFW_FOLLOW_LIBVIRT_HOOK_TRIAL_H
 #define DFW_FOLLOW_LIBVIRT_HOOK_TRIAL_H
 
-#include <stdbool.h>
-
 /* Writes a hook atomically. Under SELinux it gets a label that libvirtd may run. Returns 0 or a
  * negative errno. */
 int hook_file_write(const char *path, const char *text);

@@ -86,7 +86,7 @@ DFW_INLINE void dfw_event_set_times(struct dfw_event *event, const struct dfw_fl
 }
 
 /* Have both ends closed the connection, or has one reset or refused it? */
-DFW_INLINE _Bool dfw_state_is_closed(__u8 state)
+DFW_INLINE bool dfw_state_is_closed(__u8 state)
 {
 	return state == DFW_FLOW_TCP_CLOSED || state == DFW_FLOW_TCP_TIME_WAIT ||
 	       state == DFW_FLOW_SCTP_CLOSED;

@@ -65,7 +65,7 @@ DFW_INLINE __u16 dfw_fields_word(__u32 packed)
 	return (__u16)((packed << 1 | 1) << (15 - DFW_FIELD_BITS));
 }
 
-DFW_INLINE _Bool dfw_fields_known(__u16 word)
+DFW_INLINE bool dfw_fields_known(__u16 word)
 {
 	return word & (0xffff >> DFW_FIELD_BITS);
 }
@@ -102,7 +102,7 @@ DFW_INLINE __u32 dfw_fields_value(__u16 word, __u16 vlan)
 
 /* Returns the word for the first DFW_FIELD_BYTES of an IP header. */
 DFW_INLINE __u16 dfw_fields_read(const __u8 *ip __attribute__((unused)),
-				 _Bool v6 __attribute__((unused)))
+				 bool v6 __attribute__((unused)))
 {
 	__u32 packed = 0;
 
@@ -110,10 +110,10 @@ DFW_INLINE __u16 dfw_fields_read(const __u8 *ip __attribute__((unused)),
 	((ip[(bit) / 8] << 8 | ip[(bit) / 8 + 1]) >> (16 - (bit) % 8 - (bits)) & \
 	 ((1 << (bits)) - 1))
 #define DFW_FIELD_FITS(bit, bits) ((bit) % 8 + (bits) <= 16 && (bit) / 8 + 2 <= DFW_FIELD_BYTES)
-#define DFW_FIELD_READ(key, keyword, bits, ip4_bit, ip6_bit, ...)                      \
-	_Static_assert(DFW_FIELD_FITS(ip4_bit, bits) && DFW_FIELD_FITS(ip6_bit, bits), \
-		       keyword " must lie in two of the header's first bytes");        \
-	packed = packed << (bits) |                                                    \
+#define DFW_FIELD_READ(key, keyword, bits, ip4_bit, ip6_bit, ...)                     \
+	static_assert(DFW_FIELD_FITS(ip4_bit, bits) && DFW_FIELD_FITS(ip6_bit, bits), \
+		      keyword " must lie in two of the header's first bytes");        \
+	packed = packed << (bits) |                                                   \
 		 (v6 ? DFW_FIELD_AT(ip6_bit, bits) : DFW_FIELD_AT(ip4_bit, bits));
 	DFW_HEADER_FIELDS(DFW_FIELD_READ)
 	return dfw_fields_word(packed);

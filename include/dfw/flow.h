@@ -74,19 +74,19 @@ DFW_ASSERT_SIZE(struct dfw_flow_key, 40);
 
 /* An auxiliary entry is an expectation (bpf/track/expect.h) or a note (<dfw/note.h>). Verdicts
  * depend on these entries, so they are replicated to other hosts like confirmed flows. */
-DFW_INLINE _Bool dfw_key_is_auxiliary(const struct dfw_flow_key *key)
+DFW_INLINE bool dfw_key_is_auxiliary(const struct dfw_flow_key *key)
 {
 	return key->vlan & DFW_KEY_EXPECTED;
 }
 
 /* The protocol tells a note from an expectation, which is always for TCP or UDP. */
-DFW_INLINE _Bool dfw_key_is_note(const struct dfw_flow_key *key)
+DFW_INLINE bool dfw_key_is_note(const struct dfw_flow_key *key)
 {
 	return dfw_key_is_auxiliary(key) && key->protocol != 6 && key->protocol != 17;
 }
 
 /* Such a flow never leaves the datapath: it is neither listed nor replicated. */
-DFW_INLINE _Bool dfw_key_is_reopening(const struct dfw_flow_key *key)
+DFW_INLINE bool dfw_key_is_reopening(const struct dfw_flow_key *key)
 {
 	return (key->vlan & (DFW_KEY_EXPECTED | DFW_KEY_REOPENING)) == DFW_KEY_REOPENING;
 }
@@ -251,7 +251,7 @@ DFW_INLINE __s64 dfw_centiseconds(__u64 time_ns)
 /* In any other `queue_position`: the cell belongs to the pool, see <dfw/queue.h>. */
 #define DFW_POOLED 0x80000000U
 
-DFW_INLINE _Bool dfw_position_is_pooled(__u32 position)
+DFW_INLINE bool dfw_position_is_pooled(__u32 position)
 {
 	return position != DFW_NO_POSITION && position & DFW_POOLED;
 }
@@ -291,14 +291,14 @@ struct dfw_flow {
 };
 DFW_ASSERT_SIZE(struct dfw_flow, 128);
 
-DFW_INLINE _Bool dfw_flow_is_half_open(const struct dfw_flow *flow)
+DFW_INLINE bool dfw_flow_is_half_open(const struct dfw_flow *flow)
 {
 	return flow->kind > DFW_KIND_ENDED;
 }
 
 /* Have this host's rules decided the flow? While only followers have made rules, the generation is
  * 0. */
-DFW_INLINE _Bool dfw_flow_has_verdict(const struct dfw_flow *flow)
+DFW_INLINE bool dfw_flow_has_verdict(const struct dfw_flow *flow)
 {
 	return flow->generation || flow->revision;
 }

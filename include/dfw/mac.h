@@ -9,7 +9,7 @@
 
 /* May a station answer with this MAC? Server clusters use multicast MACs (Pacemaker's cloned
  * addresses, Microsoft's NLB), but not those reserved for IP multicast or for bridges. */
-DFW_OF_MAC _Bool mac_of_station(const __u8 *mac)
+DFW_OF_MAC bool mac_of_station(const __u8 *mac)
 {
 	if (!(mac[0] & 1))
 		return 1;
@@ -21,7 +21,7 @@ DFW_OF_MAC _Bool mac_of_station(const __u8 *mac)
 
 /* May several vports have the MAC? True for server clusters and for virtual routers: those of VRRP
  * (RFC 9568 7.3), and those of ucarp, whose fifth byte is 0. */
-DFW_OF_MAC _Bool mac_shared(const __u8 *mac)
+DFW_OF_MAC bool mac_shared(const __u8 *mac)
 {
 	return mac[0] & 1 ||
 	       (mac[0] == 0 && mac[1] == 0 && mac[2] == 0x5e && mac[3] == 0 && mac[4] <= 2);

@@ -26,7 +26,7 @@
 
 /* Whether a built-in service has this TCP port, and it is not ephemeral. The test datapath_adopt
  * keeps these sorted ranges equal to policy/language/services.c. */
-DFW_INLINE _Bool dfw_port_is_known(__u16 port)
+DFW_INLINE bool dfw_port_is_known(__u16 port)
 {
 	/* clang-format off */
 	static const __u16 ranges[][2] = {
@@ -69,7 +69,7 @@ DFW_INLINE _Bool dfw_port_is_known(__u16 port)
 }
 
 /* Whether `port` marks its end as a server, if the other end has the port `other`. */
-DFW_INLINE _Bool dfw_port_serves(__u16 port, __u16 other)
+DFW_INLINE bool dfw_port_serves(__u16 port, __u16 other)
 {
 	if (other == DFW_NFS_PORT && port >= DFW_FIRST_RESERVED && port <= DFW_LAST_RESERVED)
 		return 0;
@@ -78,7 +78,7 @@ DFW_INLINE _Bool dfw_port_serves(__u16 port, __u16 other)
 
 /* Guesses whether `port`, rather than `other`, is the server's. That is the lower one, except that
  * Windows RPC, Samba and GlusterFS listen above most of their clients' ports. */
-DFW_INLINE _Bool dfw_port_seems_to_serve(__u16 port, __u16 other)
+DFW_INLINE bool dfw_port_seems_to_serve(__u16 port, __u16 other)
 {
 	if (port >= DFW_FIRST_EPHEMERAL && other >= DFW_FIRST_EPHEMERAL &&
 	    (port >= DFW_FIRST_DYNAMIC) != (other >= DFW_FIRST_DYNAMIC))
@@ -107,8 +107,8 @@ DFW_INLINE enum dfw_weight dfw_rule_weight(const struct dfw_rule_info *rule)
 
 /* Whether the rule for the reverse direction decides a connection between these two ports, in place
  * of the rule for the guessed direction. */
-DFW_INLINE _Bool dfw_guess_is_reversed(__u16 port, __u16 other, enum dfw_weight guessed,
-				       enum dfw_weight reverse)
+DFW_INLINE bool dfw_guess_is_reversed(__u16 port, __u16 other, enum dfw_weight guessed,
+				      enum dfw_weight reverse)
 {
 	if ((port >= DFW_FIRST_EPHEMERAL) == (other >= DFW_FIRST_EPHEMERAL))
 		return reverse > guessed;

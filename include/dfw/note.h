@@ -94,7 +94,7 @@ struct dfw_note_entry {
 };
 
 /* Returns the kind of a note with this key. `is_wanted`: it is about a name that a policy uses. */
-DFW_INLINE enum dfw_kind dfw_note_kind(const struct dfw_flow_key *key, _Bool is_wanted)
+DFW_INLINE enum dfw_kind dfw_note_kind(const struct dfw_flow_key *key, bool is_wanted)
 {
 	switch (key->protocol) {
 	case DFW_NAME_PROTOCOL:
@@ -139,7 +139,7 @@ DFW_INLINE __u32 dfw_note_words(const struct dfw_flow_key *key)
 DFW_INLINE void dfw_note_to_flow(const struct dfw_flow_key *key, const struct dfw_note *note,
 				 struct dfw_flow *flow)
 {
-	const _Bool is_outbound =
+	const bool is_outbound =
 		note->kind == DFW_KIND_WANTED_NAME || note->kind == DFW_KIND_STREAM;
 	const __u32 words = dfw_note_words(key);
 

@@ -277,7 +277,7 @@ struct dfw_rule_info {
 };
 DFW_ASSERT_SIZE(struct dfw_rule_info, 120);
 
-DFW_INLINE _Bool dfw_rule_has_server_name(const struct dfw_rule_info *info)
+DFW_INLINE bool dfw_rule_has_server_name(const struct dfw_rule_info *info)
 {
 	return info->flags & DFW_RULE_NAMES && info->helpers[0].kind == DFW_HELPER_HELLO;
 }

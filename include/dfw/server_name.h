@@ -34,7 +34,7 @@ DFW_INLINE __u16 dfw_flow_hello(const struct dfw_flow *flow)
 	return flow->flags & DFW_FLOW_HELPER ? 0 : flow->legs[DFW_ORIG].saved;
 }
 
-DFW_INLINE _Bool dfw_hello_undecided(__u16 hello)
+DFW_INLINE bool dfw_hello_undecided(__u16 hello)
 {
 	return hello == DFW_HELLO_AWAITED || hello == DFW_HELLO_PARTLY;
 }

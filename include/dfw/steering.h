@@ -74,7 +74,7 @@ DFW_ASSERT_SIZE(struct dfw_steered_device, 64);
 #define DFW_PROBE_INTERVAL_NS 250000000ULL
 #define DFW_PROBE_TIMEOUT_NS  1000000000ULL
 
-DFW_INLINE _Bool dfw_inspector_is_down(const struct dfw_steered_device *device, __u64 now_ns)
+DFW_INLINE bool dfw_inspector_is_down(const struct dfw_steered_device *device, __u64 now_ns)
 {
 	const __u64 since_ns = device->unanswered_since_ns;
 
@@ -86,7 +86,7 @@ DFW_INLINE _Bool dfw_inspector_is_down(const struct dfw_steered_device *device, 
 
 /* Whether the inspector takes no new flows. Only dfwd can find out that it does again, so this ends
  * when dfwd does. */
-DFW_INLINE _Bool dfw_inspector_is_full(const struct dfw_steered_device *device, __u64 now_ns)
+DFW_INLINE bool dfw_inspector_is_full(const struct dfw_steered_device *device, __u64 now_ns)
 {
 	return device->refused_syns > DFW_MAX_REFUSED_SYNS &&
 	       (__s64)(now_ns - device->answered_ns) < (__s64)DFW_SYN_INTERVAL_NS;

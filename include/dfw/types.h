@@ -8,7 +8,7 @@
  * explicit padding and a static assert on the size, so that both sides and bpftool (through BTF)
  * see the same bytes. */
 #define DFW_ASSERT_SIZE(type, bytes) \
-	_Static_assert(sizeof(type) == (bytes), #type " changed its size")
+	static_assert(sizeof(type) == (bytes), #type " changed its size")
 
 /*
  * Space to grow. Shared structs in pinned maps end in `reserved`: zeros that nothing reads. A new
@@ -18,7 +18,7 @@
  * DFW_LAYOUT_VERSION.
  */
 #define DFW_ASSERT_FITS(used, capacity) \
-	_Static_assert((used) <= (capacity), #used " exceeds " #capacity)
+	static_assert((used) <= (capacity), #used " exceeds " #capacity)
 
 #define DFW_INLINE static inline __attribute__((always_inline))
 

@@ -89,7 +89,7 @@ DFW_ASSERT_SIZE(struct dfw_profile, 64 + 8 * DFW_FLOW_STATE_CAPACITY);
 #define DFW_DEFAULT_RESYNC_SECONDS    30
 
 /* Are so many live flows 80 % of the limit or more, so that the operator should know? */
-DFW_INLINE _Bool dfw_flows_near_limit(__u64 live_flows, __u64 max_flows)
+DFW_INLINE bool dfw_flows_near_limit(__u64 live_flows, __u64 max_flows)
 {
 	return 5 * live_flows >= 4 * max_flows;
 }

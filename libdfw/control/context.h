@@ -5,7 +5,6 @@
 /* The context in which an operation is called, and its outcome. ops/rpc/ makes the calls. */
 
 #include <jansson.h>
-#include <stdbool.h>
 
 /* The outcome of a call, and the exit status of dfwctl. */
 enum dfw_status {

@@ -3,7 +3,6 @@
 #define DFW_CLIENT_REQUEST_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <sys/types.h>
 
 /* Sends requests to the control sockets of dfwd and dfwsyncd. */

@@ -15,7 +15,7 @@
 
 #define IN_MEMFD "+"
 
-_Static_assert(ATTACHMENT_MIN_BYTES > SYNC_LINK_BYTES, "attachments travel in a memfd");
+static_assert(ATTACHMENT_MIN_BYTES > SYNC_LINK_BYTES, "attachments travel in a memfd");
 
 /* A packet that waits to be sent; owns its descriptors. */
 struct queued_packet {

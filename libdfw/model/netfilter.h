@@ -2,8 +2,6 @@
 #ifndef DFW_NETFILTER_H
 #define DFW_NETFILTER_H
 
-#include <stdbool.h>
-
 #include <dfw/flow.h>
 
 /* An entry of netfilter's connection tracking. Each tuple is the key that its sender has. */

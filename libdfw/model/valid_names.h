@@ -2,8 +2,6 @@
 #ifndef DFW_VALID_NAMES_H
 #define DFW_VALID_NAMES_H
 
-#include <stdbool.h>
-
 #define INSTANCE_NAME_LEN 32
 
 /* Checks the argument of -i: letters, digits, '_' and '-'. */

@@ -5,7 +5,6 @@
 /* The drop log: records in the fixed-size file /run/dfw/INSTANCE/drops.
  * dfwd writes it and continues it after a restart. Readers neither need nor block dfwd. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -51,7 +51,7 @@ struct flow_batch {
 	};
 };
 
-_Static_assert(sizeof(struct dfw_flow) != sizeof(struct dfw_note), "a walk tells them by size");
+static_assert(sizeof(struct dfw_flow) != sizeof(struct dfw_note), "a walk tells them by size");
 
 int flow_walk_begin(struct flow_walk *walk, int map)
 {

@@ -2,7 +2,6 @@
 #ifndef DFW_FLOW_TABLE_H
 #define DFW_FLOW_TABLE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <dfw/note.h>

@@ -2,7 +2,6 @@
 #ifndef DFW_HOOK_STATE_H
 #define DFW_HOOK_STATE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

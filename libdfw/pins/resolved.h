@@ -5,7 +5,6 @@
 /* The addresses that a VM has got in DNS answers. The datapath stores them in the vport's map
  * `notes`; see <dfw/name.h>. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -8,7 +8,6 @@
  * ...; -EPERM: not allowed to look; -ESTALE: the pins are of another layout version.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -6,7 +6,6 @@
  * the flow lookup: an ICMP error has the key of the flow that it quotes, a reply that of its
  * request, a fragment that of its datagram, and a packet that is dropped early has none. */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <dfw/event.h>

@@ -40,7 +40,7 @@ static void add_address_key(struct string_set *keys, const struct dfw_addr *addr
 	add_key(keys, KEY_ADDRESS "%s" KEY_END, addr_format(address, text));
 }
 
-_Static_assert(TAG_VALUE_BYTES == SPEC_TAG_BYTES, "each value of a tag must fit");
+static_assert(TAG_VALUE_BYTES == SPEC_TAG_BYTES, "each value of a tag must fit");
 
 static void list_keys(const struct policy_vport *vport, struct string_set *keys)
 {

@@ -2,8 +2,6 @@
 #ifndef DFW_LOADER_VPORT_LIST_H
 #define DFW_LOADER_VPORT_LIST_H
 
-#include <stdbool.h>
-
 #include "ops/vports/vport_records.h"
 #include "policy/policy.h"
 #include "loader/change/vport_editor.h"

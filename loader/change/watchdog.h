@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_WATCHDOG_H
 #define DFW_LOADER_WATCHDOG_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "loader/state/snapshot.h"

@@ -9,7 +9,6 @@
  * keeps one, and it is saved with each write of the database instead of each event.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

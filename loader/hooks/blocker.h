@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_BLOCKER_H
 #define DFW_LOADER_BLOCKER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "loader/hooks/hooks.h"

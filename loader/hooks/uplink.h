@@ -3,7 +3,6 @@
 #define DFW_LOADER_UPLINK_H
 
 #include <net/if.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <dfw/path.h>

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_XDP_H
 #define DFW_LOADER_XDP_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "loader/kernel/object.h"

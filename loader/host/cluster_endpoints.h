@@ -2,8 +2,6 @@
 #ifndef DFW_LOADER_CLUSTER_ENDPOINTS_H
 #define DFW_LOADER_CLUSTER_ENDPOINTS_H
 
-#include <stdbool.h>
-
 #include <dfw/types.h>
 
 #include "common/base/arena.h"

@@ -12,7 +12,7 @@
 #include "common/base/ranges.h"
 
 #define FIELD_DSCP 0
-_Static_assert(DFW_FIELDS == 2, "each match field needs a translation");
+static_assert(DFW_FIELDS == 2, "each match field needs a translation");
 #define LAST_DSCP   63
 #define MEMBERS_MAX 16384 /* a larger group would take nft too long to load */
 

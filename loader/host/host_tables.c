@@ -26,10 +26,10 @@
 #define FORWARDED "df3e:30"
 #define REFUSED	  "df3e:40"
 #define DEFERRED  "{ " FORWARDED ", " DENIED ", " REJECTED ", " REFUSED " }"
-_Static_assert(DFW_PRIORITY_ROUTED == 0xdf3e0000 && DFW_PRIORITY_DENIED == 0xdf3e0010 &&
-		       DFW_PRIORITY_REJECTED == 0xdf3e0020 &&
-		       DFW_PRIORITY_FORWARDED == 0xdf3e0030 && DFW_PRIORITY_REFUSED == 0xdf3e0040,
-	       "the texts above have these values");
+static_assert(DFW_PRIORITY_ROUTED == 0xdf3e0000 && DFW_PRIORITY_DENIED == 0xdf3e0010 &&
+		      DFW_PRIORITY_REJECTED == 0xdf3e0020 && DFW_PRIORITY_FORWARDED == 0xdf3e0030 &&
+		      DFW_PRIORITY_REFUSED == 0xdf3e0040,
+	      "the texts above have these values");
 
 /* ---- The fallback rules ---------------------------------------------------------------------- */
 

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_OWN_HOST_H
 #define DFW_LOADER_OWN_HOST_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /*

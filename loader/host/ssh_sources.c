@@ -11,7 +11,7 @@
 
 #define LONG_LIST   64 /* a longer list, such as a country's prefixes, counts as one source */
 #define SAMPLE_BITS 3
-_Static_assert(1 << SAMPLE_BITS == SOURCE_SAMPLES, "a prefix has a part for each sample");
+static_assert(1 << SAMPLE_BITS == SOURCE_SAMPLES, "a prefix has a part for each sample");
 
 struct source_search {
 	struct proposed_state *state;

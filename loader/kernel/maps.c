@@ -2,7 +2,6 @@
 /* Wraps the map commands of bpf(2), and retries after transient errors. */
 #include <errno.h>
 #include <limits.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

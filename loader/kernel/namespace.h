@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_NAMESPACE_H
 #define DFW_LOADER_NAMESPACE_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The network namespace of an instance's devices. Pins are visible in all namespaces, but their

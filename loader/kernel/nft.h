@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_NFT_H
 #define DFW_LOADER_NFT_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* nftables: nft(8) changes tables, and netlink reads them. `family` is an NFPROTO_ constant. */

@@ -313,7 +313,7 @@ static int pin_first(struct object *object, int (*finish_previous)(const struct 
 
 /* Collects libbpf's warnings during the load, with the verifier's log. Its later warnings are about
  * errors that we expect. */
-static _Thread_local FILE *load_log;
+static thread_local FILE *load_log;
 
 int log_from_library(const char *prefix, const char *format, va_list arguments)
 {

@@ -3,7 +3,6 @@
 #define DFW_LOADER_OBJECT_H
 
 #include <stdarg.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <dfw/maps.h>

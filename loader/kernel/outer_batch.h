@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_OUTER_BATCH_H
 #define DFW_LOADER_OUTER_BATCH_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 /* Detects whether the kernel can preempt BPF programs that handle packets. */
 #include <errno.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/utsname.h>

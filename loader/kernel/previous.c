@@ -191,7 +191,7 @@ int previous_counters(struct previous *previous, const struct vport *vport, uint
 	return r;
 }
 
-_Static_assert(offsetof(struct dfw_rule_info, id) == 0, "released layouts have the id there");
+static_assert(offsetof(struct dfw_rule_info, id) == 0, "released layouts have the id there");
 
 /* Fills in the rules of one direction. */
 static int read_previous_ids(int rule_infos, const struct dfw_vport_config *config,
@@ -333,7 +333,7 @@ struct vport *previous_find_device(const struct previous *previous, uint32_t ifi
 
 /* ---- Flows ----------------------------------------------------------------------------------- */
 
-_Static_assert(DFW_FLOWS_SINCE == 28, "the flows of released layouts need a reader of their own");
+static_assert(DFW_FLOWS_SINCE == 28, "the flows of released layouts need a reader of their own");
 
 int previous_flows(const struct previous *previous, const struct vport *vport,
 		   int (*each)(const struct dfw_flow_entry *entry, void *data), void *data)

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_TABLES_H
 #define DFW_LOADER_TABLES_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "loader/kernel/object.h"

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_VPORT_MAPS_H
 #define DFW_LOADER_VPORT_MAPS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <dfw/vport.h>

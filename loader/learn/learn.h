@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_LEARN_H
 #define DFW_LOADER_LEARN_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

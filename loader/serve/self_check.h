@@ -2,8 +2,6 @@
 #ifndef DFW_LOADER_SELF_CHECK_H
 #define DFW_LOADER_SELF_CHECK_H
 
-#include <stdbool.h>
-
 #include "ops/status/status_records.h"
 #include "loader/serve/time_budget.h"
 #include "loader/realise/drift.h"

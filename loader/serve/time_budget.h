@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_TIME_BUDGET_H
 #define DFW_LOADER_TIME_BUDGET_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* Limits one kind of work to a tenth of dfwd's time, after a burst. The costly requests of all

@@ -36,7 +36,7 @@ static void select_own_tiers(struct denial_search *search, const struct policy *
 
 	*own = *policy;
 	own->first = &search->no_tier;
-	own->tiers = (__typeof__(own->tiers)){};
+	own->tiers = (typeof(own->tiers)){};
 	search->followed_index = SIZE_MAX;
 	list_for_each (tier, &policy->tiers) {
 		if (file_is_followed((*tier)->place.file)) {

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_COMMIT_CONFIRM_H
 #define DFW_LOADER_COMMIT_CONFIRM_H
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <time.h>
 

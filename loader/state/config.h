@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_CONFIG_H
 #define DFW_LOADER_CONFIG_H
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include <jansson.h>

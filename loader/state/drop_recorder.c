@@ -3,7 +3,6 @@
 #include <limits.h>
 #include <netinet/icmp6.h>
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_LISTENER_H
 #define DFW_LOADER_LISTENER_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "libdfw/pins/event_records.h"

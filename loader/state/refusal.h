@@ -2,8 +2,6 @@
 #ifndef DFW_LOADER_REFUSAL_H
 #define DFW_LOADER_REFUSAL_H
 
-#include <stdbool.h>
-
 #include "loader/state/instance.h"
 
 struct object;

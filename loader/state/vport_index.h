@@ -2,7 +2,6 @@
 #ifndef DFW_LOADER_VPORT_INDEX_H
 #define DFW_LOADER_VPORT_INDEX_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <dfw/maps.h>

@@ -24,15 +24,15 @@ enum {
 /* Defines an operation that runs on all hosts. `process` is as in list.h, `effect` is READS or
  * WRITES, and `text` is the name with hyphens. Further members of struct operation may follow. It
  * needs OPERATION_JOINS() or OPERATION_MERGES(). */
-#define CLUSTER_OPERATION(process, symbol, effect, text, summary, ...)                      \
-	_Static_assert(list_h_has_CLUSTER_##process##_##symbol >= 0, "see ops/rpc/list.h"); \
-	const struct operation operation_##symbol = {.name = text,                          \
-						     .help = summary,                       \
-						     .signature = signature_of_##symbol,    \
-						     .route = ROUTE_ALL,                    \
-						     .merge = merge_of_##symbol,            \
-						     CLUSTER_##effect,                      \
-						     CLUSTER_IN_##process(symbol),          \
+#define CLUSTER_OPERATION(process, symbol, effect, text, summary, ...)                     \
+	static_assert(list_h_has_CLUSTER_##process##_##symbol >= 0, "see ops/rpc/list.h"); \
+	const struct operation operation_##symbol = {.name = text,                         \
+						     .help = summary,                      \
+						     .signature = signature_of_##symbol,   \
+						     .route = ROUTE_ALL,                   \
+						     .merge = merge_of_##symbol,           \
+						     CLUSTER_##effect,                     \
+						     CLUSTER_IN_##process(symbol),         \
 						     __VA_ARGS__}
 
 #endif

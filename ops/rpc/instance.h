@@ -6,7 +6,6 @@
  * state folder. */
 
 #include <jansson.h>
-#include <stdbool.h>
 
 #include "libdfw/control/context.h"
 #include "policy/policy.h"

@@ -8,8 +8,6 @@
  * after a reboot. It locks FOLLOWER_LOCK in the run directory, and touches that file every second
  * as a heartbeat. */
 
-#include <stdbool.h>
-
 #include <jansson.h>
 
 #include "common/base/arena.h"

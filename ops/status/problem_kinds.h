@@ -5,8 +5,6 @@
 /* The list of problems for `status`, `doctor`, the metrics and dfwctl(8). The daemons only report
  * their state, and problems.c derives the problems from it. */
 
-#include <stdbool.h>
-
 /* X(enumerator, stable name, true: an error; false: a warning, advice) */
 /* clang-format off */
 #define PROBLEMS(X) \

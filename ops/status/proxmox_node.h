@@ -4,8 +4,6 @@
 
 /* The state of Proxmox VE's own firewall on this host. */
 
-#include <stdbool.h>
-
 /* Reads a switch from the options of a firewall file below `folder`, which is usually /etc/pve. */
 bool proxmox_switch(const char *folder, const char *file, const char *name, bool otherwise);
 /* Whether systemd's service of this name is masked. */

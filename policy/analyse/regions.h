@@ -7,8 +7,6 @@
  * A region is a prefix or a range of values with its joint class. One address space (routing
  * domain) is analysed at a time. */
 
-#include <stdbool.h>
-
 #include <dfw/name.h>
 
 #include "common/base/arena.h"

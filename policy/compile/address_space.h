@@ -18,7 +18,6 @@
  * id. The layer DFW_SPACE_ALL has the memberships that hold in every domain. A prefix in another
  * layer gets a copy of those that overlap it, so a lookup that ends there is complete. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
  * rule that is indexed ("filed") under the row's packet field, and the rest. Equal parts are
  * shared. */
 #include <errno.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -7,8 +7,6 @@
  * are omitted. The others are stored in two parts: the spans with a rule that is indexed under the
  * row's dimension (packet field), and the rest. Equal parts are stored once. */
 
-#include <stdbool.h>
-
 #include "common/base/arena.h"
 #include "policy/policy.h"
 

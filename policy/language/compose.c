@@ -56,7 +56,7 @@ static bool has_form_of_part(const struct parser *parser, const struct policy *b
 }
 
 static void read_part(struct parser *parser, struct tier *tier, const char *file,
-		      __typeof__(parser_file) *read)
+		      typeof(parser_file) *read)
 {
 	struct policy *policy = parser->policy;
 	const struct policy before = *policy;
@@ -256,7 +256,7 @@ static void drop_replaced_definitions(struct parser *parser)
 	}
 }
 
-void compose_tenant_parts(struct parser *parser, __typeof__(parser_file) *read)
+void compose_tenant_parts(struct parser *parser, typeof(parser_file) *read)
 {
 	struct policy *policy = parser->policy;
 

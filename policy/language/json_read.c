@@ -469,7 +469,7 @@ static void read_limit(struct value limit, struct rule *rule)
 		value_error(limit, "'per_second', 'per_minute' or 'per_hour' is missing");
 }
 
-static void read_rule_text(struct value value, __typeof__(build_until) *build, struct rule *rule)
+static void read_rule_text(struct value value, typeof(build_until) *build, struct rule *rule)
 {
 	const char *text = string_of(value);
 

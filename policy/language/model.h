@@ -8,7 +8,6 @@
  * read it. The policy's arena holds all of it.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <time.h>

@@ -90,7 +90,7 @@ static void add_section(struct parser *parser, const struct file_section *sectio
 }
 
 bool parsed_file_replay(struct parser *parser, const struct file_record *record,
-			__typeof__(parser_file) *read)
+			typeof(parser_file) *read)
 {
 	const struct encoded message = {record->data, record->bytes, 0};
 	struct file_sections sections = {};

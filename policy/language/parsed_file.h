@@ -40,6 +40,6 @@ void parsed_file_save(struct parsed_file *file, struct file_record *record);
 /* Adds a recorded file to the model, and its includes by `read`. Returns false, with nothing added,
  * if its text must be parsed instead. */
 bool parsed_file_replay(struct parser *parser, const struct file_record *record,
-			__typeof__(parser_file) *read);
+			typeof(parser_file) *read);
 
 #endif

@@ -85,7 +85,7 @@ void text_read(struct parser *parser, const char *file, const char *text, size_t
 void json_read(struct parser *parser, const char *file, const char *text, size_t bytes);
 
 /* Reads parser->parts into their tiers, by `read`. A part without a tier is ignored. */
-void compose_tenant_parts(struct parser *parser, __typeof__(parser_file) *read);
+void compose_tenant_parts(struct parser *parser, typeof(parser_file) *read);
 /* Sets the `fault` of the parts that have errors. Returns whether there is a new one, so that
  * another run may succeed. */
 bool blame_tenant_parts(const struct tenant_parts *parts, const struct policy_errors *errors);

@@ -37,7 +37,7 @@ static void twice(struct resolver *resolver, const struct place *place, const ch
 
 #define ADD_NAMES(resolver, what, names, definitions)                                              \
 	for (size_t i = 0; i < (definitions)->nr; i++) {                                           \
-		__typeof__(*(definitions)->items) definition = (definitions)->items[i], first;     \
+		typeof(*(definitions)->items) definition = (definitions)->items[i], first;         \
                                                                                                    \
 		first = hash_table_add_name(&(resolver)->policy->arena, (names), definition->name, \
 					    definition);                                           \

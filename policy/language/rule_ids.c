@@ -29,7 +29,7 @@
 /* After so many attempts a block counts as full. No tenant may have enough rules for that. */
 #define ATTEMPTS_IN_BLOCK 64
 
-_Static_assert(MODEL_MAX_TIERS < BLOCKS_PER_HALF, "each tier needs a block");
+static_assert(MODEL_MAX_TIERS < BLOCKS_PER_HALF, "each tier needs a block");
 
 struct rule_pointers {
 	LIST_OF(struct rule *);

@@ -4,7 +4,6 @@
 
 /* What the table of services knows besides their fixed ports. */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 /* A service whose clients learn on a control port which other port to use. */

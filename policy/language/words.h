@@ -5,7 +5,6 @@
 /* The words of the language that are values: names of protocols, ICMP types, actions, states ...,
  * as tables. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The way from monitor mode to enforcement in a cluster: previews, readiness and commit-confirm. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 

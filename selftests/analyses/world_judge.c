@@ -351,7 +351,7 @@ static void change_plan(struct plan *plan)
 	} else if (way < 4 && index < plan->nr) {
 		remove_rule(plan, index);
 	} else if (way < 7 && index < plan->nr) {
-		const __typeof__(plan->rules[0]) first = plan->rules[index];
+		const typeof(plan->rules[0]) first = plan->rules[index];
 		const size_t other = below((uint32_t)plan->nr);
 
 		plan->rules[index] = plan->rules[other];
@@ -613,7 +613,7 @@ static unsigned int resolve_names(void)
 
 	for (size_t i = 0; i < TAPS * ARRAY_SIZE(named); i++) {
 		const int vm = 1 + (int)(i / ARRAY_SIZE(named));
-		const __typeof__(named[0]) *one = &named[i % ARRAY_SIZE(named)];
+		const typeof(named[0]) *one = &named[i % ARRAY_SIZE(named)];
 		struct dfw_direction_counters before[DFW_DIRECTIONS], after[DFW_DIRECTIONS];
 		const struct dfw_reason_counter *was = (void *)&before[DFW_OUT],
 						*is = (void *)&after[DFW_OUT];

@@ -4,7 +4,7 @@
  * exactly if it then loses nothing.
  *
  * world_readiness [FIRST SEED [SEEDS]] */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "common/base/arena.h"
 #include "selftests/support/dfwd_ctl.h"
 #include "selftests/support/world/world.h"

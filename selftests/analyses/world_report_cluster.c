@@ -9,7 +9,7 @@
  *
  * Usage: world_report_cluster [SEED]. A failure prints the steps.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #define TAPS	    5
 #include <dfw/maps.h>
 #include <dfw/vport.h>

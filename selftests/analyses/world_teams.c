@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* A team that edits one tier sees the rules that it inherits, and that another owner's end drops
  * its traffic. All that belongs to the other team has "globex" in its name, or is vm2. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/access.h"
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"

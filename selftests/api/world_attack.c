@@ -21,7 +21,7 @@
  *
  * Usage: world_attack [SEED [SEEDS]], or world_attack SEED RUN to print the records of one run
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #define TAPS	    8
 #include <sys/stat.h>
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The sessions of people whom an OpenID provider has identified, and what an editor may do in such
  * a session. The test calls server/access/ on a lone host, as dfw-api does. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/access.h"
 #include "server/access/redact.h"
 #include "libdfw/control/request.h"

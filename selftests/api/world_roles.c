@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks users' logins and roles, on a lone host and then in a cluster whose only operator is h0.
  * The test calls server/access/ as dfw-api does. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "libdfw/control/request.h"
 #include "selftests/cluster/bundles.h"
 #include "policy/edit/part_text.h"

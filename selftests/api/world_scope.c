@@ -2,7 +2,7 @@
 /* Checks each barrier around an editor by itself: the scope, the check of an edited text, the
  * narrowing of a request, and the redaction of a result. They back each other up, so a test through
  * the API passes as long as one of them works. The editor has the tier "a". */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/admission.h"
 #include "server/access/confine.h"
 #include "server/access/redact.h"

@@ -7,7 +7,7 @@
  *
  * Usage: world_tenants [SEED [ROUNDS]]
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/redact.h"
 #include "selftests/cluster/bundles.h"
 #include "selftests/support/dfwd_cluster.h"

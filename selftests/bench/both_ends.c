@@ -18,7 +18,6 @@
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <sched.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -93,8 +92,8 @@ static struct {
 
 static struct player players[THREADS_MAX];
 static pthread_barrier_t barrier;
-static _Thread_local char block[BLOCK_BYTES];
-static _Thread_local unsigned int seed;
+static thread_local char block[BLOCK_BYTES];
+static thread_local unsigned int seed;
 static const int on = 1;
 
 static int must(long result, const char *what)

@@ -56,7 +56,7 @@ struct frame {
 	} __attribute__((packed));
 } __attribute__((packed));
 
-_Static_assert(sizeof(struct frame) == INJECT_FRAME_BYTES, "the frame is full");
+static_assert(sizeof(struct frame) == INJECT_FRAME_BYTES, "the frame is full");
 
 /* The two ends of a frame. Host byte order. */
 struct talk {

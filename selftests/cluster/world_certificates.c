@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the renewal and expiry of certificates, and the CA after a restore. h0 has the CA. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <sys/stat.h>
 
 #include "selftests/support/dfwd_forge.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that a revocation outlasts a second copy of the CA, and that no command leaves the cluster
  * without a CA or a writer in silence. h0 has founded the cluster. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 #include "selftests/support/world/world.h"

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks dfwd's database of vports on a full and on a failing disk, and its readers. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <sqlite3.h>
 
 #include "server/access/access.h"

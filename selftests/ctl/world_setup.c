@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the commands of an operator's first hour: help and its completion, import, vport adopt and
  * api start. The test plays systemctl, and the hooks that list a manager's machines. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <sys/stat.h>
 
 #include "common/base/arena.h"

@@ -8,7 +8,7 @@
  *
  *	DFW_RECORD=1 make test T=transcript
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <regex.h>
 
 #include "server/access/access.h"

@@ -32,7 +32,7 @@ struct answers {
 
 /* All valid fds compare equal. */
 #define FD(call)   ((call) >= 0 ? 0 : -errno)
-#define NOTE(call) (answers->all[answers->nr++] = (__typeof__(answers->all[0])){#call, (call)})
+#define NOTE(call) (answers->all[answers->nr++] = (typeof(answers->all[0])){#call, (call)})
 
 static int make(enum bpf_map_type type, uint32_t key, uint32_t value, uint32_t entries,
 		uint32_t flags)

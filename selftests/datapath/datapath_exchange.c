@@ -422,7 +422,7 @@ static void check_note_layout(size_t type)
 	struct dfw_note back;
 
 	for (size_t i = 0; i < 4; i++) {
-		const __typeof__(note_layouts->pieces[0]) piece = note_layouts[type].pieces[i];
+		const typeof(note_layouts->pieces[0]) piece = note_layouts[type].pieces[i];
 
 		for (uint8_t at = 0; at < piece.bytes; at++) {
 			((uint8_t *)&note.part)[piece.in_note + at] = 1 + piece.in_note + at;

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* `dfw-follow --check`, --setup, --confirm and --undo on a simulated node of Proxmox VE. The test
  * supplies the node's addresses, and plays systemctl and the tools that list rules. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <ifaddrs.h>
 #include <netdb.h>
 

@@ -20,7 +20,7 @@
  *
  * $ID stands for a container's id. A leading "|" keeps a line of XML from counting as a result.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <arpa/inet.h>
 #include <dfw/cni.h>
 #include <ifaddrs.h>

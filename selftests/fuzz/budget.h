@@ -33,7 +33,7 @@ int __sanitizer_install_malloc_and_free_hooks(void (*on_malloc)(const volatile v
 					      void (*on_free)(const volatile void *))
 	__attribute__((weak));
 
-static _Thread_local int64_t heap_growth, heap_peak;
+static thread_local int64_t heap_growth, heap_peak;
 
 static inline void count_malloc(const volatile void *block, size_t bytes)
 {

@@ -3,7 +3,7 @@
  * Machines outside: on a lone host, in the analyses, and in a cluster whose operator hosts are h0
  * and h1. Host N has the VM N + 1. Usage: world_machines [SEED]
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/access.h"
 #include "selftests/support/dfwd_forge.h"
 #include "selftests/support/classifier/random.h"

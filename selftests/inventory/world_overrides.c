@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that blocks, quarantines, rollbacks and the ends of rules work while dfwd cannot build new
  * tables, and that `status` tells of that state. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #define SPARES	    1 /* a host outside the cluster */
 #include <dfw/maps.h>
 

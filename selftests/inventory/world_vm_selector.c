@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The selectors `vm` and `nocase`, and the problem of a tag that only resembles a tested one. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_forge.h"
 #include "selftests/support/world/world.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* What is said of a VM holds for all its NICs, and for no other VM. Only h0 is an operator host. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/access.h"
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"

@@ -12,7 +12,7 @@
  *
  * Usage: world_waves [SEED [SEEDS [STEPS]]]. A single seed prints its steps.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 #include "selftests/support/nsx_judge.h"

@@ -3,7 +3,7 @@
  * Packets of pods while the API server delays each watch by itself, and pods that other nodes know
  * only from the cluster's registry. The pod at 10.77.0.N is "pN". Arguments: [SEED [STEPS]].
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <dfw/cni.h>
 
 #include "selftests/support/dfwd_cluster.h"
@@ -220,7 +220,7 @@ static void check_new_connections(bool pass)
 		CHECK(dials(&(struct conversation){}, client, SERVICE) == pass);
 }
 
-__typeof__(follow_call) __real_follow_call, __wrap_follow_call;
+typeof(follow_call) __real_follow_call, __wrap_follow_call;
 
 /* Packets also come between the changes of one round. */
 int __wrap_follow_call(const struct follow *caller, const struct operation *operation,

@@ -284,7 +284,7 @@ static void check_not_open(const struct pod *pod)
 		       !kernel_lets_speak(pod->ifindex)));
 }
 
-__typeof__(follow_call) __real_follow_call, __wrap_follow_call;
+typeof(follow_call) __real_follow_call, __wrap_follow_call;
 
 int __wrap_follow_call(const struct follow *caller, const struct operation *operation,
 		       struct arena *results, const void *arguments, void *result)

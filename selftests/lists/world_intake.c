@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks what a cluster does while a dfwd takes a long list in, and lists that are limited to a
  * network. The VM of h0 is at 10.77.0.1, that of h1 at 10.77.0.2. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 #include "selftests/support/classifier/random.h"

@@ -18,7 +18,7 @@
  *	world_move_faults SEED PLATFORM pairs N		N random pairs of faults
  *	world_move_faults SEED PLATFORM FAULT SECONDS	one fault, or "all", for this duration
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <dfw/flow.h>
 
 #include "common/base/dict.h"

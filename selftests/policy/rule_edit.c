@@ -19,7 +19,7 @@ static char refusal[512];
 /* Edits the main file `text`. Then the file of this index must be `wanted`, and the other file is
  * as before. Without an index, the edit must be refused with these words. */
 static bool edits_file(int index, const char *text, struct rule_edit edit,
-		       __typeof__(rule_edit_add) *change, const char *wanted)
+		       typeof(rule_edit_add) *change, const char *wanted)
 {
 	struct bundle_file files[] = {{"etc/p", text}, {"etc/more", included}};
 	const struct policy_bundle bundle = {"./etc/p", {.items = files, .nr = 2}};

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the kernel follows the times of rules and of members while dfwd is dead. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "common/base/arena.h"
 #include "selftests/support/dfwd_ctl.h"
 

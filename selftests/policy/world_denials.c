@@ -20,7 +20,7 @@
  *
  * Usage: world_denials [SEED [SEEDS [STEPS]]]. A single seed prints its steps.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "server/access/access.h"
 #include "selftests/cluster/bundles.h"
 #include "selftests/support/dfwd_cluster.h"

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that hosts catch up on the cluster's decisions after an absence, a restore, a fork or a
  * damaged file. h0 and h1 are operators. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "libdfw/store/sync_db.h"
 #include "selftests/support/dfwd_forge.h"
 

@@ -8,7 +8,7 @@
  * cluster splits, and the packets must agree with these sets. DFW_SEED draws other steps, and
  * DFW_STEPS sets their number.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #define SPARES	    1
 #include "server/access/access.h"
 #include "libdfw/model/state_file.h"

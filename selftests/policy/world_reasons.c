@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that the reasons of blocks and quarantines reach all hosts, and last. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* What a full audit log drops, and that `audit` names each gap. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "libdfw/store/audit.h"
 #include "selftests/support/dfwd_ctl.h"
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the flow log in a cluster, and its users: the dry run and `policy suggest`.
  * It begins on a Friday. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <sys/stat.h>
 
 #include "ops/rpc/operation.h"

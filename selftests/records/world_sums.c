@@ -6,7 +6,7 @@
  *
  * Usage: world_sums [SEED]. It prints its steps.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "ops/flows/flow_log_records.h"
 #include "ops/report/report.h"
 #include "selftests/support/dfwd_cluster.h"

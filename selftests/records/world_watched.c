@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks in a cluster the safety nets, the list of problems and the audit log. Only h0 is an
  * operator's host. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <sys/stat.h>
 
 #include <dfw/maps.h>

@@ -3,7 +3,7 @@
  * Checks that a restore brings back what is lost, and takes back nothing that is newer than the
  * backup. h0 is alone at first. It then founds a cluster, whose keys and certificates change.
  */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include <sys/stat.h>
 
 #include "common/base/arena.h"

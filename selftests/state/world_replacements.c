@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks that a host changes its role in place, and that replaced hosts leave nothing behind. h0
  * has the CA. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 
 #include "ops/rpc/operation.h"
 #include "selftests/support/dfwd_cluster.h"

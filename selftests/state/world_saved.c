@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Takes rights away while disks are full or hosts are away, and checks that no restart brings them
  * back. Only h0 is an operator host. */
-#define PER_PROCESS _Thread_local
+#define PER_PROCESS thread_local
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 

@@ -8,7 +8,6 @@
  * namespaces.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

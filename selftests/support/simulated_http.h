@@ -18,7 +18,7 @@ static const char *authorization;
 static long retry_after_s; /* the header of each answer with the status 429 */
 
 /* Each process of the world has its own calls. */
-static _Thread_local struct http_call {
+static thread_local struct http_call {
 	const char *path; /* NULL: this slot is free */
 	size_t version;
 	http_line *line;
@@ -95,7 +95,7 @@ void http_close(struct http *http UNUSED)
 
 int http_fd(const struct http *http UNUSED)
 {
-	static _Thread_local int never_readable;
+	static thread_local int never_readable;
 
 	if (!never_readable)
 		never_readable = eventfd(0, EFD_CLOEXEC);

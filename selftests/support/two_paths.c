@@ -8,7 +8,6 @@
  *                                                and "closed" at the end
  */
 #include <arpa/inet.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>

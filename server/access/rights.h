@@ -2,8 +2,6 @@
 #ifndef DFW_ACCESS_RIGHTS_H
 #define DFW_ACCESS_RIGHTS_H
 
-#include <stdbool.h>
-
 /* The access rights for one operation. An operation without an entry cannot be called through the
  * API. With one, operators may call it, and so may viewers unless it writes or is `secret`. */
 struct right {

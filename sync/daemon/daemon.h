@@ -3,7 +3,6 @@
 #define SYNC_DAEMON_DAEMON_H
 
 #include <limits.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 

@@ -2,7 +2,6 @@
 #ifndef SYNC_DAEMON_RECOVERY_H
 #define SYNC_DAEMON_RECOVERY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/encoding/record.h"

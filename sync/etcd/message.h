@@ -8,7 +8,6 @@
  * and bounded.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -12,11 +12,11 @@
 
 #define DATAGRAM_HEAD 5
 
-_Static_assert(SESSION_HEAD + DATAGRAM_HEAD + WIRE_DATAGRAM + SESSION_MAC <= CHANNEL_PACKET_MAX,
-	       "a datagram fits");
-_Static_assert(SESSION_HEAD + FRAME_HEAD + WIRE_FRAME + SESSION_MAC <= CHANNEL_FRAME_MAX,
-	       "a frame fits");
-_Static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a trust bundle fits a frame");
+static_assert(SESSION_HEAD + DATAGRAM_HEAD + WIRE_DATAGRAM + SESSION_MAC <= CHANNEL_PACKET_MAX,
+	      "a datagram fits");
+static_assert(SESSION_HEAD + FRAME_HEAD + WIRE_FRAME + SESSION_MAC <= CHANNEL_FRAME_MAX,
+	      "a frame fits");
+static_assert(TRUST_BUNDLE_MAX <= WIRE_FRAME, "a trust bundle fits a frame");
 
 /* ---- Receiving ------------------------------------------------------------------------------- */
 

@@ -9,7 +9,7 @@
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define GATE_HEAD   4 /* type, version, cluster tag */
 
-_Static_assert(GATE_HEADROOM == GATE_HEAD + NONCE_BYTES, "the gate's overhead");
+static_assert(GATE_HEADROOM == GATE_HEAD + NONCE_BYTES, "the gate's overhead");
 
 static void hash_cluster(const char *about, const struct uuid *cluster, uint8_t *hash, size_t nr)
 {

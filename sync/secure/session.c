@@ -5,9 +5,9 @@
 
 #include "sync/secure/session.h"
 
-_Static_assert(SESSION_MAC == crypto_aead_xchacha20poly1305_ietf_ABYTES, "the seal's length");
-_Static_assert(sizeof((struct session_key){}.key) == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,
-	       "the key's length");
+static_assert(SESSION_MAC == crypto_aead_xchacha20poly1305_ietf_ABYTES, "the seal's length");
+static_assert(sizeof((struct session_key){}.key) == crypto_aead_xchacha20poly1305_ietf_KEYBYTES,
+	      "the key's length");
 
 #define NONCE_BYTES crypto_aead_xchacha20poly1305_ietf_NPUBBYTES
 #define REPLAY_BITS (REPLAY_WORDS * 64)

@@ -4,9 +4,9 @@
 
 #include "sync/secure/signature.h"
 
-_Static_assert(KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "a key is Ed25519's");
-_Static_assert(SECRET_BYTES == crypto_sign_SECRETKEYBYTES, "a secret is Ed25519's");
-_Static_assert(SIGNATURE_BYTES == crypto_sign_BYTES, "a signature is Ed25519's");
+static_assert(KEY_BYTES == crypto_sign_PUBLICKEYBYTES, "a key is Ed25519's");
+static_assert(SECRET_BYTES == crypto_sign_SECRETKEYBYTES, "a secret is Ed25519's");
+static_assert(SIGNATURE_BYTES == crypto_sign_BYTES, "a signature is Ed25519's");
 
 #define DIGEST_BYTES 64
 

@@ -57,8 +57,8 @@ static inline long mutant_acts(long number)
 }
 #endif
 
-__attribute__((always_inline)) static inline _Bool mutant_choose(long number, _Bool sound,
-								 _Bool faulty)
+__attribute__((always_inline)) static inline bool mutant_choose(long number, bool sound,
+								bool faulty)
 {
 	if (sound != faulty && mutant_acts(number))
 		return faulty;

@@ -4,7 +4,6 @@
 
 /* Addresses and prefixes that were added to groups at run time. */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -79,7 +79,7 @@ static bool resolve_prefix(struct listing *listing, const struct candidate *owne
 	const struct policy_prefix *prefix = &vport->prefixes[k];
 	uint32_t lost = 0;
 
-	_Static_assert(VPORT_SPACES <= 32, "`lost` has a bit for each space");
+	static_assert(VPORT_SPACES <= 32, "`lost` has a bit for each space");
 	if (prefix->bits == DFW_ADDR_BITS)
 		return !(owner->lost_prefixes >> k & 1);
 	for (size_t i = 0; i < vport_nr_spaces(vport); i++)

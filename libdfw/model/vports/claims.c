@@ -27,7 +27,7 @@
 /* if a host has more duplicates, the host as a whole is recorded as over quota instead */
 #define DUPLICATES_PER_HOST 128
 
-_Static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
+static_assert(DFW_VPORT_ADDRESSES <= 32, "`lost_addresses` has a bit for each address");
 
 ENUM_DEFINE(claim_loss, [LOSS_ADDRESS] = "address", [LOSS_AMBIGUOUS] = "ambiguous",
 	    [LOSS_DUPLICATE] = "duplicate", [LOSS_NAME] = "name", [LOSS_RESERVED] = "reserved",

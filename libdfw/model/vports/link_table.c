@@ -86,7 +86,7 @@ void link_table_free(struct link_table *table)
 	*table = (struct link_table){};
 }
 
-_Static_assert(offsetof(struct link_event, ifindex) == 0, "compare_u32() orders the devices");
+static_assert(offsetof(struct link_event, ifindex) == 0, "compare_u32() orders the devices");
 
 const struct link_event *link_table_find(const struct link_table *table, uint32_t ifindex)
 {

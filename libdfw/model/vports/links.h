@@ -3,7 +3,6 @@
 #define DFW_LINKS_H
 
 #include <net/if.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

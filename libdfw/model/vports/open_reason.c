@@ -8,7 +8,7 @@
 
 ENUM_DEFINE(open_reason, OPEN_REASONS(OPEN_NAME));
 static const char *const texts[] = {OPEN_REASONS(OPEN_TEXT)};
-_Static_assert(ARRAY_SIZE(texts) <= 16, "a reason has four bits on the wire");
+static_assert(ARRAY_SIZE(texts) <= 16, "a reason has four bits on the wire");
 
 static enum open_reason known_reason(unsigned int reason)
 {

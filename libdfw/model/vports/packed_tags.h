@@ -7,7 +7,6 @@
  * a preset dictionary). The record of its VM is compressed with the tags as its dictionary. */
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFW_REMOTE_LIST_H
 #define DFW_REMOTE_LIST_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef DFW_LIB_VLANS_H
 #define DFW_LIB_VLANS_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include <jansson.h>

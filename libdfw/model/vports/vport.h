@@ -3,7 +3,6 @@
 #define DFW_LIB_VPORT_H
 
 #include <net/if.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

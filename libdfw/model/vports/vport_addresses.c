@@ -131,7 +131,7 @@ bool spec_takes_link_local(const struct vport_spec *spec)
 	return v6;
 }
 
-_Static_assert(DFW_VPORT_ADDRESSES <= 32, "`pending` has a bit for each learned address");
+static_assert(DFW_VPORT_ADDRESSES <= 32, "`pending` has a bit for each learned address");
 
 /* Removes learned[index]. The caller then derives the addresses. */
 static void remove_learned(struct vport_spec *spec, size_t index)

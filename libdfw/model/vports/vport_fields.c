@@ -315,12 +315,12 @@ const size_t nr_vport_fields = ARRAY_SIZE(vport_fields);
 #define CHECK_TEXT(member)
 #define CHECK_SET(member)
 #define CHECK_TAGS(member)
-#define CHECK_LIST(member)                                                    \
-	_Static_assert(MEMBER_SIZE(member[0]) <= sizeof(union vport_element), \
-		       "union vport_element lacks the element of " #member);
-#define CHECK_FIELD(F, shape, kind, member, role, wire, ...)          \
-	_Static_assert((wire) > 0 && (wire) <= UINT8_MAX,             \
-		       #member " needs a wire number from 1 to 255"); \
+#define CHECK_LIST(member)                                                   \
+	static_assert(MEMBER_SIZE(member[0]) <= sizeof(union vport_element), \
+		      "union vport_element lacks the element of " #member);
+#define CHECK_FIELD(F, shape, kind, member, role, wire, ...)         \
+	static_assert((wire) > 0 && (wire) <= UINT8_MAX,             \
+		      #member " needs a wire number from 1 to 255"); \
 	CHECK_##shape(member)
 VPORT_FIELDS(CHECK_FIELD, )
 

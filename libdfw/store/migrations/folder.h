@@ -4,8 +4,6 @@
 
 /* Migrates the files of a state directory. Its databases have migrations of their own. */
 
-#include <stdbool.h>
-
 /* Where a migration leaves the files that it has replaced, and those of a former cluster. */
 #define FORMER_STATE_FOLDER "before-migration"
 

@@ -3,7 +3,6 @@
 #define SELFTESTS_RANDOM_H
 
 /* Random numbers that a seed repeats on every machine: xorshift64* (Vigna 2016). */
-#include <stdbool.h>
 #include <stdint.h>
 
 /* *state must not be 0. */

@@ -9,7 +9,6 @@
  * match; the rules as a policy. Seeded: the same seed makes the same rules.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -4,7 +4,6 @@
 
 #include <dlfcn.h>
 #include <fcntl.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 /* The function that this library overrides. */
@@ -14,7 +13,7 @@
                                                                \
 		if (!next_##name)                              \
 			next_##name = dlsym(RTLD_NEXT, #name); \
-		(__typeof__(&name))next_##name;                \
+		(typeof(&name))next_##name;                    \
 	})
 
 /* Call this before each change of the kernel or the disk. It kills the process when the counter of

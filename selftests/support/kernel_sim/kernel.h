@@ -24,7 +24,6 @@
  */
 
 #include <pthread.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -143,7 +142,7 @@ struct handle {
 };
 
 /* In selftests/support/world/ a process is a thread, and the Makefile defines this as
- * _Thread_local. */
+ * thread_local. */
 #ifndef PER_PROCESS
 #define PER_PROCESS
 #endif

@@ -259,7 +259,7 @@ void objects_switch(const struct world *from, const struct world *to)
 	while (i < MAX_KERNELS && left[i].world)
 		i++;
 	if (from && i < MAX_KERNELS) {
-		left[i] = (__typeof__(left[i])){from, handles, nr_handles};
+		left[i] = (typeof(left[i])){from, handles, nr_handles};
 		handles = NULL;
 		nr_handles = 0;
 	}

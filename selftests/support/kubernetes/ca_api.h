@@ -22,7 +22,7 @@ static struct membership pod = {.follow = &follow,
 				.cluster_folder = "/nonexistent"};
 static struct ca authority = {.m = &pod, .folder = "/nonexistent"};
 
-__typeof__(http_fetch) __wrap_http_fetch, __wrap_http_put;
+typeof(http_fetch) __wrap_http_fetch, __wrap_http_put;
 
 static struct http_result api_answer(struct arena *arena, long status, const char *body)
 {

@@ -7,7 +7,6 @@
  * by byte, and sharing nothing with bpf/: the two must agree.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -11,7 +11,6 @@
  * helpers need no list of maps, and bpf/maps.h needs no special case.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -37,8 +36,8 @@
 /* Each file that includes a map's header defines the map, and the linker keeps one. */
 #define SEC(name)	      __attribute__((weak))
 #define __uint(name, value)   int(*name)[value]
-#define __type(name, value)   __typeof__(value) *name
-#define __array(name, value)  __typeof__(value) *name[]
+#define __type(name, value)   typeof(value) *name
+#define __array(name, value)  typeof(value) *name[]
 #define barrier()	      __asm__ volatile("" ::: "memory")
 #define barrier_var(variable) __asm__ volatile("" : "+r"(variable))
 
@@ -50,7 +49,7 @@
 #define bpf_htonl(x)	   __builtin_bswap32(x)
 #define bpf_ntohl(x)	   __builtin_bswap32(x)
 #define bpf_be64_to_cpu(x) __builtin_bswap64(x)
-_Static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the swaps above");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the swaps above");
 
 enum ip_summed {
 	CHECKSUM_NONE = 0,

@@ -16,7 +16,7 @@ int host_descriptor(void *map);
 /* Makes a declared map of maps, and enters it into host_object. */
 #define HOST_LOADED(declared)                                                             \
 	do {                                                                              \
-		__typeof__((declared).values[0]) inner = NULL;                            \
+		typeof((declared).values[0]) inner = NULL;                                \
 		host_object.declared =                                                    \
 			(struct outer_map){host_descriptor(HOST_OUTER(declared)),         \
 					   {.type = HOST_NUMBER(inner, type),             \

@@ -35,7 +35,7 @@ struct element {
 	struct element *older, *newer;
 	uint32_t hash;
 	uint8_t *value;
-	_Alignas(8) uint8_t key[];
+	alignas(8) uint8_t key[];
 };
 
 /* A walk over a hash. Its callback may delete any element, and may begin another walk. */

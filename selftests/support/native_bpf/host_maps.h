@@ -9,7 +9,6 @@
  * later use of it, unless a test sets host_maps_reuse.
  */
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

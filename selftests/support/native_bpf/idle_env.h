@@ -3,7 +3,6 @@
 #define DFW_SELFTESTS_IDLE_ENV_H
 
 #include <errno.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <string.h>
 

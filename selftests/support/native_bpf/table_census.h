@@ -5,7 +5,6 @@
 /* Checks that the flows, notes, queues and counts of a vport at rest agree. The caller adds every
  * element of the three maps to a census, and then asks census_fault(). */
 
-#include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
 

@@ -8,7 +8,6 @@
  * invariants are checked on it and on the messages, not on the core's own idea of itself.
  */
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "sync/sync.h"

@@ -28,10 +28,9 @@
 #include "sync/daemon/transport/limiter.h"
 #include "selftests/support/world/world.h"
 
-#define MAX_SOCKETS 64 /* sockets, and connections */
-#define ADDRESS_LEN 108
-#define EACH(one, table) \
-	for (__typeof__(&(table)[0]) one = (table); one < (table) + MAX_SOCKETS; one++)
+#define MAX_SOCKETS	 64 /* sockets, and connections */
+#define ADDRESS_LEN	 108
+#define EACH(one, table) for (typeof(&(table)[0]) one = (table); one < (table) + MAX_SOCKETS; one++)
 
 struct message {
 	struct message *next;

@@ -20,7 +20,7 @@
 #define FIRST_PID 5000000 /* above the pids of Linux */
 
 struct process processes[MAX_PROCESSES] = {{.pid = FIRST_PID, .name = "test"}};
-_Thread_local struct process *self = processes;
+thread_local struct process *self = processes;
 
 /* ---- Static variables ------------------------------------------------------------------------ */
 
@@ -118,7 +118,7 @@ void process_load_statics(void)
 
 /* A mapping holds its BPF map, so it must end with the process. libbpf maps too, and REPLACE would
  * not reach it. */
-static _Thread_local struct mapping {
+static thread_local struct mapping {
 	struct mapping *next;
 	void *at;
 	size_t bytes;
@@ -217,7 +217,7 @@ static void copy_words(char **to, char *const *from)
 }
 
 /* The test opens one file for a new process: its output. */
-static _Thread_local const char *next_output;
+static thread_local const char *next_output;
 
 REPLACE(posix_spawn_file_actions_addopen, int, void *actions, int fd, const char *path, int flags,
 	mode_t mode)

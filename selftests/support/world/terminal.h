@@ -5,8 +5,6 @@
 /* A terminal for one program of the world. The program draws with the real curses. The test presses
  * the keys, and reads the screen. */
 
-#include <stdbool.h>
-
 /* Not a key: the program's wait for a key ends, as after its timeout. */
 #define TERMINAL_TIMEOUT (-1)
 

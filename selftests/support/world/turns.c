@@ -178,7 +178,7 @@ static bool has_events(void *data)
 /* Only a daemon's main loop waits here, so its descriptor stays announced until it is closed. */
 REPLACE(epoll_wait, int, int epoll, struct epoll_event *list, int capacity, int ms)
 {
-	static _Thread_local unsigned int busy_turns;
+	static thread_local unsigned int busy_turns;
 	struct events events = {epoll, list, capacity, 0, false};
 
 	if (ms && self->loop_fd != epoll) {

@@ -24,7 +24,7 @@ struct block {
 	LIST_ENTRY(block) link;
 };
 
-static _Thread_local LIST_HEAD(, block) blocks;
+static thread_local LIST_HEAD(, block) blocks;
 
 static struct block *block_of(void *memory)
 {
@@ -76,7 +76,7 @@ static int start_allocator(void *data UNUSED)
 /* ---- Files ----------------------------------------------------------------------------------- */
 
 /* Only the main files of databases are listed, since only they have locks and shared memory. */
-static _Thread_local sqlite3_file *open_files[OPEN_FILES_MAX];
+static thread_local sqlite3_file *open_files[OPEN_FILES_MAX];
 static const sqlite3_io_methods *unix_methods;
 
 static sqlite3_file **slot_of(const sqlite3_file *file)

@@ -22,7 +22,6 @@
 #include <pthread.h>
 #include <semaphore.h>
 #include <setjmp.h>
-#include <stdbool.h>
 #include <stdint.h>
 #include <sys/types.h>
 
@@ -68,7 +67,7 @@ struct process {
 };
 
 extern struct process processes[MAX_PROCESSES];
-extern _Thread_local struct process *self;
+extern thread_local struct process *self;
 extern int64_t world_ns;
 /* While a test sets this, idle daemons oversleep their timers: dfwsyncd by up to 0.2 s, and dfwd by
  * up to 1 s. Messages and commands still wake them at once. A second then costs far fewer turns. */

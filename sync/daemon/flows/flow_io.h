@@ -2,7 +2,6 @@
 #ifndef DFW_FLOW_IO_H
 #define DFW_FLOW_IO_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -283,7 +283,7 @@ static void read_next_seal(struct syncd *d)
 		log_errno(-EBADMSG, "cannot read the saved seal");
 }
 
-_Static_assert(TRUST_BUNDLE_RIVALS < LOG_SEALS_MAX, "each rival may have a seal");
+static_assert(TRUST_BUNDLE_RIVALS < LOG_SEALS_MAX, "each rival may have a seal");
 
 static struct seals seals_of(const struct trust_bundle *bundle)
 {

@@ -3,7 +3,6 @@
 #define SYNC_DAEMON_LIMITER_H
 
 #include <netinet/in.h>
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

@@ -2,7 +2,6 @@
 #ifndef SYNC_DAEMON_PEERS_H
 #define SYNC_DAEMON_PEERS_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 

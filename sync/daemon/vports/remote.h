@@ -3,7 +3,6 @@
 #define SYNC_DAEMON_REMOTE_H
 
 #include <jansson.h>
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "ops/cluster/cluster_records.h"

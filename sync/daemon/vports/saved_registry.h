@@ -2,7 +2,6 @@
 #ifndef SYNC_DAEMON_SAVED_REGISTRY_H
 #define SYNC_DAEMON_SAVED_REGISTRY_H
 
-#include <stdbool.h>
 #include <stdint.h>
 
 struct syncd;

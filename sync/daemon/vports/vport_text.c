@@ -27,7 +27,7 @@ static const struct {
 	      {"held", VPORT_HELD},
 	      {"by_pattern", VPORT_BY_PATTERN}};
 
-_Static_assert(SPEC_TEXT_LEN <= WIRE_TEXT_LEN, "a text field must fit an attribute");
+static_assert(SPEC_TEXT_LEN <= WIRE_TEXT_LEN, "a text field must fit an attribute");
 
 #define CASE_OF_FIELD(F, shape, kind, member, role, wire, ...) case wire:
 
@@ -121,7 +121,7 @@ static int put_vlans(struct writer *writer, const struct vport_field *field, con
 	return 0;
 }
 
-_Static_assert(VPORT_ENTRY_MAX == ENTRY_VALUE_MAX, "spec_check_entry() counts with that size");
+static_assert(VPORT_ENTRY_MAX == ENTRY_VALUE_MAX, "spec_check_entry() counts with that size");
 
 /* Splits the bytes over as many attributes as they need, and at least one. */
 static void put_chunks(struct writer *writer, uint8_t number, const uint8_t *bytes, int nr)
