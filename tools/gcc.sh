@@ -20,9 +20,10 @@ fi
 echo "Fetching GCC $RELEASE from conda-forge into build/gcc ..."
 platform=$(uname -m | sed 's/x86_64/64/')
 rm -rf "$FOLDER"
-# The assembler, the linker and the C library are the machine's own.
+# The C library is the machine's own. Debian 12's assembler is too old for this compiler.
 micromamba create -y -q -r "$FOLDER/cache" -p "$FOLDER/conda" -c conda-forge --no-deps \
-    {{gcc_impl,libgcc-devel}_linux-"$platform",libgcc,libsanitizer,libstdcxx}=$RELEASE
+    {{gcc_impl,libgcc-devel}_linux-"$platform",libgcc,libsanitizer,libstdcxx}=$RELEASE \
+    {binutils,ld}_impl_linux-"$platform"
 rm -rf "$FOLDER/cache"
 # A daemon must not look for libraries in this tree. Only tests with sanitizers need them.
 sed -i 's/%{!static:-rpath /%{%:sanitize(address):-rpath /' "$FOLDER"/conda/lib/gcc/*/*/specs
