@@ -21,7 +21,7 @@ echo "Fetching GCC $RELEASE from conda-forge into build/gcc ..."
 platform=$(uname -m | sed 's/x86_64/64/')
 rm -rf "$FOLDER"
 # The C library is the machine's own. Debian 12's assembler is too old for this compiler.
-micromamba create -y -q -r "$FOLDER/cache" -p "$FOLDER/conda" -c conda-forge --no-deps \
+"$(dirname "$0")/conda.sh" "$FOLDER/conda" -r "$FOLDER/cache" --no-deps \
     {{gcc_impl,libgcc-devel}_linux-"$platform",libgcc,libsanitizer,libstdcxx}=$RELEASE \
     {binutils,ld}_impl_linux-"$platform"
 rm -rf "$FOLDER/cache"

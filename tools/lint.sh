@@ -215,9 +215,7 @@ new_files() {
 linter() {
     local folder=$PWD/$BUILD/linters
     if [[ ! -e $folder/installed ]]; then
-        command -v micromamba >/dev/null || { echo "this check needs micromamba"; return 1; }
-        micromamba create -y -q -p "$folder" -c conda-forge ruff=0.16 mypy=2.3 &&
-            touch "$folder/installed" || return 1
+        tools/conda.sh "$folder" ruff=0.16 mypy=2.3 && touch "$folder/installed" || return 1
     fi
     micromamba run -p "$folder" "$@"
 }

@@ -10,7 +10,7 @@ need_root
 
 FETCHED=$BUILD/tofu
 if [[ ! -x $FETCHED/bin/tofu ]] && command -v micromamba >/dev/null; then
-    micromamba create -y -q -p "$FETCHED" -c conda-forge opentofu 'terraform-provider-restapi=3.0' \
+    "$ROOT/tools/conda.sh" "$FETCHED" opentofu 'terraform-provider-restapi=3.0' \
         >"$TMP/fetched" 2>&1 || sed 's/^/# /' "$TMP/fetched"
 fi
 CONTRIB=$HERE/../contrib

@@ -19,7 +19,7 @@ DEBIAN=$("$HERE/support/qemu/debian.sh" programs trixie systemd-resolved musl mu
     skip_all "$DEBIAN"
 DEBIAN=${DEBIAN%/programs}/usr
 [[ -x $CONDA/bin/coredns ]] ||
-    micromamba create -y -q -p "$CONDA" -c conda-forge c-ares coredns go-nocgo >"$TMP/said" 2>&1 ||
+    "$ROOT/tools/conda.sh" "$CONDA" c-ares coredns go-nocgo >"$TMP/said" 2>&1 ||
     skip_all "micromamba: $(tail -n 1 "$TMP/said")"
 ETC=/etc/netns/${VM[1]}
 trap 'status=$?; rm -rf "$ETC"; (exit "$status"); cleanup' EXIT

@@ -12,7 +12,7 @@ need_root
 
 FETCHED=$BUILD/clients
 if [[ ! -x $FETCHED/bin/curl ]] && command -v micromamba >/dev/null; then
-    micromamba create -y -q -p "$FETCHED" -c conda-forge curl 'openssl=3.5' go-nocgo \
+    "$ROOT/tools/conda.sh" "$FETCHED" curl 'openssl=3.5' go-nocgo \
         >"$TMP/fetched" 2>&1 || sed 's/^/# /' "$TMP/fetched"
 fi
 GO=$(command -v go || echo "$FETCHED/bin/go")

@@ -4,9 +4,7 @@
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 if [[ ! -x $BUILD/helm/bin/helm ]]; then
-    command -v micromamba >/dev/null || skip_all "needs micromamba"
-    saying micromamba create -q -y -p "$BUILD/helm" -c conda-forge kubernetes-helm ||
-        skip_all "$FAIL_REASON"
+    saying "$ROOT/tools/conda.sh" "$BUILD/helm" kubernetes-helm || skip_all "$FAIL_REASON"
 fi
 PATH=$BUILD/helm/bin:$PATH
 VERSION=$(dpkg-parsechangelog -l "$ROOT/packaging/debian/changelog" -S Version)

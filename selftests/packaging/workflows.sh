@@ -5,9 +5,7 @@
 . "$(dirname "$0")/../support/lib.sh"
 ACTIONLINT=$BUILD/actionlint/bin/actionlint
 if [[ ! -x $ACTIONLINT ]]; then
-    command -v micromamba >/dev/null || skip_all "needs micromamba"
-    saying micromamba create -q -y -p "$BUILD/actionlint" -c conda-forge actionlint ||
-        skip_all "$FAIL_REASON"
+    saying "$ROOT/tools/conda.sh" "$BUILD/actionlint" actionlint || skip_all "$FAIL_REASON"
 fi
 
 # actionlint finds a project's workflows by its folder .git.

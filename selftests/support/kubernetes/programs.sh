@@ -8,9 +8,8 @@ PREFIX=$CACHE/kubernetes-$VERSION
 
 mkdir -p "$CACHE" && exec 9<"$CACHE" && flock 9 || exit 2
 if [[ ! -x $PREFIX/bin/kubelet || ! -x $PREFIX/bin/helm ]]; then
-    command -v micromamba >/dev/null || { echo "needs micromamba" && exit 77; }
-    micromamba create -q -y -p "$PREFIX" -c conda-forge etcd kubernetes-helm \
-        kubernetes-{server,client,node}=$VERSION >/dev/null 2>&1 ||
-        { echo "cannot fetch Kubernetes from conda-forge" && exit 77; }
+    said=$("$(dirname "$0")/../../../tools/conda.sh" "$PREFIX" etcd kubernetes-helm \
+        kubernetes-{server,client,node}=$VERSION 2>&1) ||
+        { echo "cannot fetch Kubernetes from conda-forge: ${said//$'\n'/ }" && exit 77; }
 fi
 echo "$PREFIX/bin"
