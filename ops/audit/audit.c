@@ -366,17 +366,18 @@ static bool remember_entry(struct arena *arena, struct hash_table *seen,
 static void add_absent_changes(struct arena *arena, const struct host_audit_answers *answers,
 			       struct audit_lines *all)
 {
+	_cleanup_arena_ struct arena scratch = {};
 	struct hash_table seen = {};
 
 	list_for_each (entry, all)
-		remember_entry(arena, &seen, entry);
+		remember_entry(&scratch, &seen, entry);
 	list_for_each (answer, answers)
 		list_for_each (copy, &answer->result->copies) {
 			struct audit_line line = line_of(arena, copy, NULL);
 
 			line.host = arena_strdup(arena, copy->host);
 			line.copy_on = arena_strdup(arena, string_or(answer->origin.host, ""));
-			if (*line.host && remember_entry(arena, &seen, &line))
+			if (*line.host && remember_entry(&scratch, &seen, &line))
 				*list_push(arena, all) = line;
 		}
 }
