@@ -215,6 +215,7 @@ static __always_inline void event_describe_flow(struct dfw_event *event,
 						const struct dfw_flow *flow)
 {
 	event->state = flow->state;
+	event->half_open = dfw_flow_is_half_open(flow);
 	event->initiator = flow->initiator;
 	event->rule = flow->rule;
 	event->would_drop = flow->on_change == DFW_ON_CHANGE_MONITORED;
@@ -388,18 +389,39 @@ static __always_inline struct dfw_event *event_of_flow(__u32 slot, __u32 type,
 	return event;
 }
 
-/* Reports the end of a locked flow that has expired, or is evicted. A single request with its reply
- * ends half-open, since the client sends nothing that would confirm the flow. Other half-open flows
- * are only counted when they are evicted: a flood would fill the ring with them. */
+enum flow_fate { FATE_EXPIRED, FATE_EVICTED, FATE_REPLACED };
+
+#define SCANNED_WITHIN_NS     (30 * NS_PER_SECOND)
+#define REPLACED_EVENTS_BURST 20
+
+/* Whether the flow history gets an event for a flow that its scans may not have read in full. These
+ * events share the limit of drops, and leave most of its burst to them. */
+static __always_inline bool replaced_flow_is_told(__u32 slot, const struct dfw_flow *flow)
+{
+	const __u64 now_ns = context_now_ns(), step_ns = NS_PER_SECOND / LIMITED_EVENTS_PER_SECOND;
+	struct dfw_direction_counters *own;
+
+	if (flow->last_seen_ns + SCANNED_WITHIN_NS < now_ns)
+		return false;
+	own = vport_counters(slot, DFW_IN);
+	if (!own || own->events.bucket_ns > now_ns + REPLACED_EVENTS_BURST * step_ns)
+		return false;
+	return bucket_take(&own->events.bucket_ns, now_ns, LIMITED_EVENTS_PER_SECOND,
+			   LIMITED_EVENTS_BURST);
+}
+
+/* Reports the end of a locked flow that no packet of its own has ended. A single request with its
+ * reply ends half-open, since the client sends nothing that would confirm the flow. Other half-open
+ * flows are only counted when they are evicted: a flood would fill the ring with them. */
 DFW_STEP int event_flow_ended(__u32 slot, const struct dfw_flow_key *key,
-			      const struct dfw_flow *flow, bool is_evicted)
+			      const struct dfw_flow *flow, enum flow_fate fate)
 {
 	struct dfw_vport_state *state;
 	struct dfw_event *event;
 
 	if (!key || !flow || dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
 		return 0;
-	if (is_evicted && dfw_flow_is_half_open(flow) &&
+	if (fate == FATE_EVICTED && dfw_flow_is_half_open(flow) &&
 	    (key->protocol == PROTOCOL_TCP || key->protocol == PROTOCOL_SCTP ||
 	     !flow->legs[DFW_REPLY].packets)) {
 		state = vport_state(slot);
@@ -407,12 +429,14 @@ DFW_STEP int event_flow_ended(__u32 slot, const struct dfw_flow_key *key,
 			__sync_fetch_and_add(&state->flows_unreported, 1);
 		return 0;
 	}
-	if (!event_heard(DFW_EVENT_FLOW_CLOSED))
+	if (!event_heard(DFW_EVENT_FLOW_CLOSED) &&
+	    (fate != FATE_REPLACED || !replaced_flow_is_told(slot, flow)))
 		return 0;
 	event = event_of_flow(slot, DFW_EVENT_FLOW_CLOSED, key, flow);
 	if (!event)
 		return 0;
-	event->evicted = is_evicted;
+	event->evicted = fate == FATE_EVICTED;
+	event->replaced = fate == FATE_REPLACED;
 	event_submit(event);
 	return 0;
 }

@@ -88,13 +88,11 @@ static bool has_begun_here(const struct vport_scan *vport_scan, const struct dfw
 }
 
 /* Whether the record is about this flow, and not about an earlier one with its key. */
-static bool is_same_flow(const struct logged_flow *logged, const struct dfw_flow *flow)
+static bool is_same_flow(const struct logged_flow *logged, int64_t created_cs, uint64_t bytes)
 {
-	const uint64_t bytes = flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes;
-
 	if (logged->state == LOGGED_COPIED && bytes >= logged->bytes)
 		return true;
-	return (int32_t)((uint32_t)flow->created_cs - logged->created_cs) <= 0;
+	return (int32_t)((uint32_t)created_cs - logged->created_cs) <= 0;
 }
 
 static bool is_remembered(const struct scanned_vport *scanned, const struct dfw_flow *flow)
@@ -121,7 +119,7 @@ static bool take_flow_news(struct vport_scan *vport_scan, const struct dfw_flow_
 				  .is_seen = is_remembered(scanned, flow)};
 	struct logged_flow *before = logged_flows_find(&scanned->flows, now.id);
 
-	if (before && !is_same_flow(before, flow))
+	if (before && !is_same_flow(before, flow->created_cs, now.bytes))
 		before = NULL;
 	if (!before || before->state == LOGGED_UNREAD) {
 		if (flow->created_cs >= dfw_centiseconds(vport_scan->until_ns)) {
@@ -173,6 +171,15 @@ static void find_server(const struct dfw_flow_key *flow, struct aggregate_key *k
 	key->direction = vm_serves ? DFW_IN : DFW_OUT;
 }
 
+/* Until its server name is read, a connection may still be refused. */
+static bool is_answered(const struct dfw_flow_key *key, bool is_half_open, uint64_t replies,
+			uint16_t hello)
+{
+	const bool is_stream = key->protocol == IPPROTO_TCP || key->protocol == IPPROTO_SCTP;
+
+	return (is_stream ? !is_half_open : replies > 0) && !dfw_hello_undecided(hello);
+}
+
 static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry *entry)
 {
 	const struct dfw_flow *flow = &entry->flow;
@@ -181,8 +188,6 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	const int64_t since_ns = (int64_t)vport_scan->scanned->since_ns;
 	const bool adopted = flow->start != DFW_START_SEEN;
 	const unsigned int helper = flow->flags >> DFW_FLOW_HELPER_SHIFT;
-	const bool stream =
-		entry->key.protocol == IPPROTO_TCP || entry->key.protocol == IPPROTO_SCTP;
 	struct sighting seen = {
 		.vport = vport,
 		.flow = &entry->key,
@@ -192,8 +197,9 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 			.protocol = entry->key.protocol,
 			.verdict = flow->on_change == DFW_ON_CHANGE_MONITORED ? TRAFFIC_MONITORED
 									      : TRAFFIC_ALLOWED,
-			.answered = stream ? !dfw_flow_is_half_open(flow)
-					   : flow->legs[DFW_REPLY].packets > 0},
+			.answered =
+				is_answered(&entry->key, dfw_flow_is_half_open(flow),
+					    flow->legs[DFW_REPLY].packets, dfw_flow_hello(flow))},
 		.fields = dfw_flow_fields(flow),
 		.last = wall_seconds(vport_scan, flow->last_seen_ns),
 		.nameless = &vport_scan->scanned->nameless,
@@ -211,8 +217,6 @@ static void see_flow(struct vport_scan *vport_scan, const struct dfw_flow_entry 
 	seen.first = wall_seconds(vport_scan, news.is_new ? created_ns : flow->last_seen_ns);
 	seen.flows = news.is_new;
 	seen.bytes = (int64_t)news.bytes;
-	/* Until its server name is read, a connection may still be refused. */
-	seen.key.answered &= !dfw_hello_undecided(seen.key.hello);
 	if (adopted && !helper)
 		find_server(&entry->key, &seen.key);
 	seen.key.port = service_port(&entry->key, seen.key.direction);
@@ -484,10 +488,18 @@ static bool scan_part(struct vport_scan *vport_scan)
 	return r > 0;
 }
 
+/* Returns how many new flows are neither read nor told of. */
+static int64_t count_unseen(const struct vport_scan *vport_scan)
+{
+	return vport_scan->due - vport_scan->counted - vport_scan->early -
+	       vport_scan->scanned->told;
+}
+
 static void end_logging(struct vport_scan *vport_scan)
 {
 	struct scanned_vport *scanned = vport_scan->scanned;
 	const int64_t open = vport_scan->due - vport_scan->counted;
+	const int64_t unseen = count_unseen(vport_scan);
 
 	if (scanned->nameless && vport_scan->has_names)
 		find_names(vport_scan);
@@ -502,10 +514,9 @@ static void end_logging(struct vport_scan *vport_scan)
 	 * so that it picks up the flows that were carried over. */
 	if (vport_scan->early)
 		scanned->passed--;
-	if (open > vport_scan->early + scanned->told)
-		vport_scan->scan->batch->losses[LOSS_UNSEEN] +=
-			open - vport_scan->early - scanned->told;
-	scanned->told = 0;
+	vport_scan->scan->batch->losses[LOSS_UNSEEN] += MAX(unseen, 0);
+	/* A flow that is carried over may have ended since it was read. */
+	scanned->told = sooner_of(sooner_of(MAX(-unseen, 0), scanned->told), scanned->early);
 	if (!vport_scan->unremembered)
 		return;
 	vport_scan->scan->batch->losses[LOSS_EVENTS] += vport_scan->unremembered;
@@ -547,6 +558,16 @@ static bool skips_slot(const struct scan *scan)
 	       scanned->devices == vport->devices && scanned->made_ns == vport->made_ns;
 }
 
+/* The events of flows that have ended during the scan may still wait in the ring. */
+static void conclude_vport_scan(struct scan *scan)
+{
+	if (scan->vport_scan->logs && count_unseen(scan->vport_scan) > 0)
+		events_consume_waiting(scan->realised->events);
+	/* An event may have removed the vport. */
+	if (scan->vport_scan)
+		end_vport_scan(TAKE_PTR(scan->vport_scan));
+}
+
 bool scan_step(struct scan *scan, uint64_t end_ns)
 {
 	const enum telling tells = scan->is_round ? TELLS_ROUND : TELLS_NOTHING;
@@ -563,7 +584,7 @@ bool scan_step(struct scan *scan, uint64_t end_ns)
 			scan->vport_scan =
 				begin_vport_scan(scan, scan->slot, scan->until_ns, tells);
 		if (scan->vport_scan && !scan_part(scan->vport_scan))
-			end_vport_scan(TAKE_PTR(scan->vport_scan));
+			conclude_vport_scan(scan);
 		if (!scan->vport_scan)
 			scan->slot++;
 		if (monotonic_ns() >= end_ns)
@@ -685,14 +706,30 @@ bool scan_take_drop(struct scan *scan, const struct event_view *view)
 	return true;
 }
 
+static int64_t created_cs_of(const struct dfw_event *event)
+{
+	const int64_t age_cs = (int64_t)event->age_cs_high << 32 | event->age_cs;
+
+	return (int64_t)dfw_centiseconds(event->time_ns) - age_cs;
+}
+
+/* Returns the record of an ended flow. That of an earlier flow with its key does not count. */
+static struct logged_flow *record_of(const struct scan *scan, const struct scanned_vport *scanned,
+				     const struct dfw_event *event)
+{
+	struct logged_flow *logged =
+		logged_flows_find(&scanned->flows, logged_flow_id(scan->salt, &event->key));
+	const uint64_t bytes = event->bytes[DFW_ORIG] + event->bytes[DFW_REPLY];
+
+	return logged && is_same_flow(logged, created_cs_of(event), bytes) ? logged : NULL;
+}
+
 /* Whether an ended flow without a record has begun here since the last scan. A scan that is under
  * way may have counted it all the same, if the vport is too crowded for a record. */
 static bool has_missed_all_scans(const struct scan *scan, const struct scanned_vport *scanned,
 				 const struct dfw_event *event)
 {
-	const int64_t age_cs = (int64_t)event->age_cs_high << 32 | event->age_cs;
-	const int64_t created_ns =
-		((int64_t)dfw_centiseconds(event->time_ns) - age_cs) * (int64_t)DFW_NS_PER_CS;
+	const int64_t created_ns = created_cs_of(event) * (int64_t)DFW_NS_PER_CS;
 
 	if (scan->vport_scan && scan->vport_scan->scanned == scanned &&
 	    scanned->flows.nr >= CROWDED_FLOWS)
@@ -711,9 +748,9 @@ bool scan_take_end(struct scan *scan, const struct event_view *view)
 	struct logged_flow *logged;
 	bool is_new;
 
-	if (!scanned || event->reason == DFW_REASON_PASSED)
+	if (!scanned || (event->reason == DFW_REASON_PASSED && !event->replaced))
 		return false;
-	logged = logged_flows_find(&scanned->flows, logged_flow_id(scan->salt, &event->key));
+	logged = record_of(scan, scanned, event);
 	is_new = !logged && has_missed_all_scans(scan, scanned, event);
 	if (!is_new && (!logged || logged->state == LOGGED_UNREAD || bytes <= logged->bytes))
 		return false;
@@ -726,7 +763,8 @@ bool scan_take_end(struct scan *scan, const struct event_view *view)
 			.direction = direction,
 			.protocol = event->key.protocol,
 			.verdict = event->would_drop ? TRAFFIC_MONITORED : TRAFFIC_ALLOWED,
-			.answered = event->packets[DFW_REPLY] > 0},
+			.answered = is_answered(&event->key, event->half_open,
+						event->packets[DFW_REPLY], event->server_name)},
 		.first = view->time_us / 1000000,
 		.last = view->time_us / 1000000,
 		.flows = is_new,

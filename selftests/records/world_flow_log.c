@@ -62,6 +62,18 @@ static bool calls(struct conversation *c)
 	       segment(c, false, TH_ACK, 0);
 }
 
+#define TOLD_AT_ONCE 21 /* the first event, and the datapath's REPLACED_EVENTS_BURST */
+
+/* The VM makes so many connections with the same ports, and resets each. */
+static bool calls_again(struct conversation *c, int times)
+{
+	bool passes = true;
+
+	for (int i = 0; i < times; i++)
+		passes &= calls(c) && segment(c, false, TH_RST | TH_ACK, 0);
+	return passes;
+}
+
 static bool is_called(int peer, int vm, uint16_t port)
 {
 	on_host_of(vm);
@@ -535,12 +547,33 @@ static bool floods(int nr)
 
 static void test_limits(void)
 {
-	TEST("flows that come and go between two scans are counted")
+	TEST("a connection whose ports are used again before a scan is logged")
 	{
-		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005};
+		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9010};
 
 		passes_seconds(1);
-		CHECK(calls(&c) && segment(&c, false, TH_RST | TH_ACK, 0) && calls(&c));
+		CHECK(calls_again(&c, 3));
+		CHECK(has_rows("--local --port 9010", "{'flows':3,'bytes':480}"));
+		/* Now the log remembers an earlier connection with these ports. */
+		CHECK(calls_again(&c, 2));
+		CHECK(has_rows("--local --port 9010", "{'flows':5,'bytes':800}"));
+		CHECK(shows("-j flow history --local --since 1m", "{'complete':true}"));
+	}
+	TEST("a refused one stays unanswered")
+	{
+		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9012};
+
+		for (int i = 0; i < 2; i++)
+			CHECK(segment(&c, false, TH_SYN, 0) &&
+			      segment(&c, true, TH_RST | TH_ACK, 0));
+		CHECK(has_rows("--local --port 9012", "{'flows':2,'answered':false}"));
+	}
+	TEST("in a flood of these, the flows that come and go between two scans are counted")
+	{
+		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9011};
+
+		passes_seconds(1);
+		CHECK(calls_again(&c, TOLD_AT_ONCE + 2));
 		CHECK(shows("flow history --local --since 1m",
 			    "h2: 1 flows ended before they were read"));
 	}
@@ -694,7 +727,10 @@ static void test_gaps(void)
 		CHECK(datagram(&c, true, 8));
 		passes_seconds(3);
 		/* This flow takes the place of the first. */
-		CHECK(datagram(&c, true, 8) && dfwd_start());
+		CHECK(datagram(&c, true, 8) && dfwd_start() && has_gaps("--since 1h", ""));
+		dfwd_end(SIGTERM);
+		c.vm_port++;
+		CHECK(calls_again(&c, TOLD_AT_ONCE + 2) && dfwd_start());
 		CHECK(has_gaps("--since 1h", "{'reason':'unseen','count':1}"));
 		CHECK(enforces_everywhere(OPEN));
 	}
