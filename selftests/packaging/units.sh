@@ -54,7 +54,7 @@ same() {
     for unit in loader/dfwd sync/dfwsyncd; do
         diff <(grep -v '^Description\|^After' "$ROOT/$unit.service.in" |
             sed -e 's/\(dfw\/\|@\)default/\1%i/' -e 's/^ExecStart=[^ ]*dfw[a-z]*$/& -i %i/' \
-                -e 's/--check$/& -i %i/') \
+                -e 's/--check$/& -i %i/' -e 's/--guard/-i %i &/') \
             <(grep -v '^Description\|^After' "$ROOT/$unit@.service.in") >"$TMP/diff" ||
             because "$unit: $(head -n 3 "$TMP/diff" | tr '\n' ' ')" || return 1
     done
