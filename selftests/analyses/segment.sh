@@ -97,9 +97,11 @@ it "all are ready" is_ready
 it "nothing has been dropped so far" holds '[.[] | .in.reasons[], .out.reasons[]] == []' stats
 it "each guest has heard the others' noise" \
     holds 'all(any(.in.would_drop[]; .reason == "for-others"))' stats
+# An adopted connection pays for its probe with the next segment, from whichever end that comes.
 enforces() {
     types 6 1,2 && daily_work && types 6 '3,$' && holds 'all(.state == "enforcing")' vport list &&
-        holds 'all(.would_drop)' drops && holds 'all(.in.dropped.packets == 0)' stats
+        holds 'all(.would_drop)' drops && holds 'all(.in | .dropped.packets ==
+            ([.reasons[] | select(.reason == "adopting").packets] | add // 0))' stats
 }
 it "they enforce, keep working, and report no drop" enforces
 it "the test machine cannot reach the database" closed "${VM[4]}" $SECOND 1433
