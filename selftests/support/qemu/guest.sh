@@ -109,6 +109,9 @@ copy_libraries() {
         [[ ! -e $tree$library ]] || continue
         mkdir -p "$tree$(dirname "$library")"
         cp -L "$library" "$tree$library" || exit 1
+        # The guest has no ld.so.cache, by which a compiler's own libraries may be found here.
+        [[ $library =~ ^(/usr)?/lib ]] ||
+            { mkdir -p "$tree/usr/lib" && ln -sf "$library" "$tree/usr/lib/"; } || exit 1
     done || exit 1
 }
 
