@@ -389,39 +389,18 @@ static __always_inline struct dfw_event *event_of_flow(__u32 slot, __u32 type,
 	return event;
 }
 
-enum flow_fate { FATE_EXPIRED, FATE_EVICTED, FATE_REPLACED };
-
-#define SCANNED_WITHIN_NS     (30 * NS_PER_SECOND)
-#define REPLACED_EVENTS_BURST 20
-
-/* Whether the flow history gets an event for a flow that its scans may not have read in full. These
- * events share the limit of drops, and leave most of its burst to them. */
-static __always_inline bool replaced_flow_is_told(__u32 slot, const struct dfw_flow *flow)
-{
-	const __u64 now_ns = context_now_ns(), step_ns = NS_PER_SECOND / LIMITED_EVENTS_PER_SECOND;
-	struct dfw_direction_counters *own;
-
-	if (flow->last_seen_ns + SCANNED_WITHIN_NS < now_ns)
-		return false;
-	own = vport_counters(slot, DFW_IN);
-	if (!own || own->events.bucket_ns > now_ns + REPLACED_EVENTS_BURST * step_ns)
-		return false;
-	return bucket_take(&own->events.bucket_ns, now_ns, LIMITED_EVENTS_PER_SECOND,
-			   LIMITED_EVENTS_BURST);
-}
-
-/* Reports the end of a locked flow that no packet of its own has ended. A single request with its
- * reply ends half-open, since the client sends nothing that would confirm the flow. Other half-open
- * flows are only counted when they are evicted: a flood would fill the ring with them. */
+/* Reports the end of a locked flow that is evicted, or that another host removes. A single request
+ * with its reply ends half-open, since the client sends nothing that would confirm the flow. Other
+ * half-open flows are only counted when they are evicted: a flood would fill the ring with them. */
 DFW_STEP int event_flow_ended(__u32 slot, const struct dfw_flow_key *key,
-			      const struct dfw_flow *flow, enum flow_fate fate)
+			      const struct dfw_flow *flow, bool is_evicted)
 {
 	struct dfw_vport_state *state;
 	struct dfw_event *event;
 
 	if (!key || !flow || dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
 		return 0;
-	if (fate == FATE_EVICTED && dfw_flow_is_half_open(flow) &&
+	if (is_evicted && dfw_flow_is_half_open(flow) &&
 	    (key->protocol == PROTOCOL_TCP || key->protocol == PROTOCOL_SCTP ||
 	     !flow->legs[DFW_REPLY].packets)) {
 		state = vport_state(slot);
@@ -429,14 +408,59 @@ DFW_STEP int event_flow_ended(__u32 slot, const struct dfw_flow_key *key,
 			__sync_fetch_and_add(&state->flows_unreported, 1);
 		return 0;
 	}
-	if (!event_heard(DFW_EVENT_FLOW_CLOSED) &&
-	    (fate != FATE_REPLACED || !replaced_flow_is_told(slot, flow)))
+	if (!event_heard(DFW_EVENT_FLOW_CLOSED))
 		return 0;
 	event = event_of_flow(slot, DFW_EVENT_FLOW_CLOSED, key, flow);
 	if (!event)
 		return 0;
-	event->evicted = fate == FATE_EVICTED;
-	event->replaced = fate == FATE_REPLACED;
+	event->evicted = is_evicted;
+	event_submit(event);
+	return 0;
+}
+
+/* An event does not name the service of an adopted or a related flow, and a copy has begun on
+ * another host. */
+static __always_inline bool flow_can_be_logged_by_event(const struct dfw_flow *flow)
+{
+	return flow->start == DFW_START_SEEN && !(flow->flags >> DFW_FLOW_HELPER_SHIFT) &&
+	       !(flow->leg_flags[DFW_ORIG] & DFW_LEG_RESYNC) && dfw_flow_has_verdict(flow);
+}
+
+#define SCANNED_WITHIN_NS   (30 * NS_PER_SECOND)
+#define LAPSED_EVENTS_BURST 20
+
+/* Whether the flow history gets an event for a flow that its scans may not have read in full. These
+ * events share the limit of drops, and leave most of its burst to them. */
+static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flow *flow)
+{
+	const __u64 now_ns = context_now_ns(), step_ns = NS_PER_SECOND / LIMITED_EVENTS_PER_SECOND;
+	struct dfw_direction_counters *own;
+
+	if (flow->last_seen_ns + SCANNED_WITHIN_NS < now_ns)
+		return false;
+	own = vport_counters(slot, DFW_IN);
+	if (!own || own->events.bucket_ns > now_ns + LAPSED_EVENTS_BURST * step_ns)
+		return false;
+	return bucket_take(&own->events.bucket_ns, now_ns, LIMITED_EVENTS_PER_SECOND,
+			   LIMITED_EVENTS_BURST);
+}
+
+/* Reports the end of a locked flow that has expired, or whose key a new flow takes. */
+DFW_STEP int event_flow_lapsed(__u32 slot, const struct dfw_flow_key *key,
+			       const struct dfw_flow *flow)
+{
+	struct dfw_event *event;
+	bool is_logged;
+
+	if (!key || !flow || dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
+		return 0;
+	is_logged = flow_can_be_logged_by_event(flow);
+	if (!event_heard(DFW_EVENT_FLOW_CLOSED) && !(is_logged && lapsed_flow_is_told(slot, flow)))
+		return 0;
+	event = event_of_flow(slot, DFW_EVENT_FLOW_CLOSED, key, flow);
+	if (!event)
+		return 0;
+	event->lapsed = is_logged;
 	event_submit(event);
 	return 0;
 }

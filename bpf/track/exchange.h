@@ -177,7 +177,7 @@ static __always_inline enum dfw_exchange_result exchange_remove(
 	}
 	/* It may have counted packets here that are not exported yet. */
 	if (flows_are_exported())
-		event_flow_ended(config->slot, &copy->entry.key, flow, FATE_EXPIRED);
+		event_flow_ended(config->slot, &copy->entry.key, flow, false);
 	flow_delete(config, &copy->entry.key, flow);
 	return DFW_EXCHANGE_DONE;
 }

@@ -260,11 +260,12 @@ static __always_inline bool flow_is_replicated(const struct dfw_vport_config *co
 /* Reports that a locked flow ends by itself: it has expired, or gives way to a newer one. */
 static __always_inline void flow_report_end(const struct dfw_vport_config *config,
 					    const struct dfw_flow_key *key,
-					    const struct dfw_flow *flow, enum flow_fate fate)
+					    const struct dfw_flow *flow, bool is_evicted)
 {
-	if (fate == FATE_REPLACED || (fate == FATE_EVICTED && dfw_flow_is_half_open(flow)) ||
-	    unlikely(event_heard(DFW_EVENT_FLOW_CLOSED)))
-		event_flow_ended(config->slot, key, flow, fate);
+	if (!is_evicted)
+		event_flow_lapsed(config->slot, key, flow);
+	else if (dfw_flow_is_half_open(flow) || unlikely(event_heard(DFW_EVENT_FLOW_CLOSED)))
+		event_flow_ended(config->slot, key, flow, true);
 	if (flow_is_replicated(config, flow))
 		change_tell(key, config->slot, DFW_CHANGE_STATE, flow->incarnation);
 }
@@ -374,7 +375,7 @@ DFW_STEP __u32 flow_take_cell(const struct dfw_vport_config *config, __u32 kind,
 			growth_copy_inline(config->slot, &old_key, old);
 		flow_unlock(old);
 	} else if (old) {
-		flow_report_end(config, &old_key, old, FATE_EVICTED);
+		flow_report_end(config, &old_key, old, true);
 		old->kind = DFW_KIND_NONE;
 		flow_erase(config, &old_key, old);
 		has_evicted = true;
@@ -448,12 +449,6 @@ static __always_inline void flow_take_key(struct dfw_flow_entry *entry, const st
 	entry->flow.lock = dfw_lock_fingerprint(p->hash);
 }
 
-/* An event does not name the service of an adopted or a related flow, so only a scan can log it. */
-static __always_inline enum flow_fate fate_of_replaced(const struct dfw_flow *flow)
-{
-	return flow->start == DFW_START_SEEN && !flow_helper(flow) ? FATE_REPLACED : FATE_EXPIRED;
-}
-
 /* Stores the flow that a packet has built in the scratch space, with its key's fingerprint in the
  * lock. `old` is the flow that was found for that key, or NULL. It stays if another packet has just
  * renewed it, unless `forces` is set. Returns PASS or a reason to drop. */
@@ -479,7 +474,7 @@ DFW_STEP int flow_store(const struct packet *p, const struct dfw_vport_config *c
 	/* A new attempt continues a half-open flow, unless that was refused. */
 	if (old && (!dfw_flow_is_half_open(old) || flow_is_closed(old) ||
 		    flow_expired(config, old, p->now_ns)))
-		flow_report_end(config, &entry->key, old, fate_of_replaced(old));
+		flow_report_end(config, &entry->key, old, false);
 	r = flow_put(config, entry, old);
 	if (likely(r == 0) || r == ERRNO_EXISTS)
 		return VERDICT_PASS;

@@ -54,7 +54,7 @@ static __always_inline void sweep_if_due(struct packet *p, const struct dfw_vpor
 		flow_unlock(flow);
 		return;
 	}
-	flow_report_end(config, key, flow, FATE_EXPIRED);
+	flow_report_end(config, key, flow, false);
 	if (flow->state == DFW_FLOW_TCP_ESTABLISHED && vport_adopts(p))
 		tombstone_set_first(config, key, p->now_ns, tombstone_user_of(p));
 	flow_delete(config, key, flow);

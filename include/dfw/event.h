@@ -62,8 +62,8 @@ struct dfw_event {
 	__u8 harmless : 1;
 	__u8 would_drop : 1; /* only monitor mode has let the packet or the flow pass */
 	__u8 evicted : 1;    /* the flow has ended to make room for a newer one */
-	__u8 replaced : 1;   /* a new flow with the same key has taken its place */
-	__u8 half_open : 1;  /* the flow was never confirmed */
+	__u8 lapsed : 1;    /* it has expired or was replaced, and the history can log it by this */
+	__u8 half_open : 1; /* the flow was never confirmed */
 	struct dfw_flow_key key;
 	__u64 packets[DFW_LEGS];
 	__u64 bytes[DFW_LEGS];

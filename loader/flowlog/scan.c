@@ -748,7 +748,7 @@ bool scan_take_end(struct scan *scan, const struct event_view *view)
 	struct logged_flow *logged;
 	bool is_new;
 
-	if (!scanned || (event->reason == DFW_REASON_PASSED && !event->replaced))
+	if (!scanned || (event->reason == DFW_REASON_PASSED && !event->lapsed))
 		return false;
 	logged = record_of(scan, scanned, event);
 	is_new = !logged && has_missed_all_scans(scan, scanned, event);

@@ -62,7 +62,7 @@ static bool calls(struct conversation *c)
 	       segment(c, false, TH_ACK, 0);
 }
 
-#define TOLD_AT_ONCE 21 /* the first event, and the datapath's REPLACED_EVENTS_BURST */
+#define TOLD_AT_ONCE 21 /* the first event, and the datapath's LAPSED_EVENTS_BURST */
 
 /* The VM makes so many connections with the same ports, and resets each. */
 static bool calls_again(struct conversation *c, int times)
@@ -732,6 +732,21 @@ static void test_gaps(void)
 		c.vm_port++;
 		CHECK(calls_again(&c, TOLD_AT_ONCE + 2) && dfwd_start());
 		CHECK(has_gaps("--since 1h", "{'reason':'unseen','count':1}"));
+		CHECK(enforces_everywhere(OPEN));
+	}
+	TEST("a flow that expires before any scan is logged")
+	{
+		struct conversation c = {.vm = 2, .peer = 20, .vm_port = 9205, .peer_port = 40000};
+
+		passes_days(1);
+		CHECK(enforces_everywhere(
+			GROUPS "profile default { timeout udp-new 1s }\ndefault allow\n"));
+		on(1);
+		for (int i = 0; i < 20; i++, c.peer_port++) {
+			CHECK(datagram(&c, true, 8));
+			poll(NULL, 0, 700);
+		}
+		CHECK(has_rows("--port 9205", "{'flows':20}") && has_gaps("--since 1h", ""));
 		CHECK(enforces_everywhere(OPEN));
 	}
 	TEST("a crash that loses a denied packet is a gap, and `status` says so; a restart is not")
