@@ -245,6 +245,8 @@ static void attempt_call(struct control_call *call)
 		log_debug("%s waits for the compiler", call->operation->name);
 	else if (r < 0)
 		reply_with_failure(r, &reply);
+	else if (reply.call && call->operation->writes)
+		cluster_link_reply(d, call, TAKE_PTR(reply.result));
 	else if (reply.call)
 		control_done(call, TAKE_PTR(reply.result));
 	json_decref(reply.result);

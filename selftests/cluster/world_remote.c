@@ -4,6 +4,8 @@
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 
+extern pid_t world_slow_replier; /* see selftests/support/world/world.h */
+
 #define RULES                                          \
 	POLICY("7001")                                 \
 	"group db { tag app=db }\ngroup guests { }\n"  \
@@ -125,6 +127,22 @@ static void test_vports(void)
 		CHECK(until(sees_all) && shows("-j sync status", "{'vports':[]}"));
 		CHECK(soon_shows("-j vport list", "[{'name':'vm1'},{'name':'vm2'}]"));
 		CHECK(!reaches_on(0, 3, VM, 5432));
+	}
+}
+
+static void test_own_writes(void)
+{
+	TEST("`vport list` shows at once what a command has done on the same host")
+	{
+		on(0);
+		world_slow_replier = host->dfwd;
+		CHECK(does("vport add spare --mac 02:00:00:00:79:03"));
+		CHECK(shows("-j vport list", "[{'name':'spare'},{},{}]"));
+		CHECK(does("vport set spare --ip 10.77.9.9"));
+		CHECK(shows("-j vport list", "[{'ips':['10.77.9.9']},{},{}]"));
+		CHECK(does("vport del spare"));
+		CHECK(shows("-j vport list", "[{'name':'vm1'},{'name':'vm2'}]"));
+		world_slow_replier = 0;
 	}
 }
 
@@ -298,6 +316,7 @@ int main(void)
 	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_vports();
+	test_own_writes();
 	test_assertions();
 	test_questions();
 	test_moves();

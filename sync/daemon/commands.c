@@ -297,9 +297,14 @@ static int run_or_forward(struct control_call *call)
 {
 	const char *vport = json_text(call->request->arguments, "vport");
 	struct syncd *d = call->daemon;
-	const struct local_vport *local = vport ? vports_find_name(d, vport) : NULL;
+	const struct local_vport *local = NULL;
 	uint32_t owner = 0;
 
+	/* dfwd tells of a change before it acknowledges it, so the answer then includes all that
+	 * the caller has done on this host. */
+	dfwd_link_read(d);
+	if (vport)
+		local = vports_find_name(d, vport);
 	/* Answer `migrate-status` locally if the vport exists here, so that the destination of a
 	 * migration reports its own progress and not the owner's. */
 	if (call->operation == OPERATION(migrate_status) && local)

@@ -218,12 +218,10 @@ static int on_packet(struct syncd *d, struct link_packet *packet)
 	return on_reply(d, packet);
 }
 
-static void on_link_ready(void *data, uint32_t events)
+void dfwd_link_read(struct syncd *d)
 {
-	struct syncd *d = data;
 	int r = sync_link_flush(&d->dfwd.link);
 
-	(void)events;
 	for (int i = 0; i < SERVE_AT_ONCE && r == 0; i++) {
 		struct link_packet packet;
 
@@ -237,4 +235,10 @@ static void on_link_ready(void *data, uint32_t events)
 		disconnect_dfwd(d, "has gone; enforcement continues");
 	else if (r < 0 && r != -EAGAIN && r != -ENOTCONN)
 		disconnect_dfwd(d, r == -EBADMSG ? "sent a malformed message" : "the link broke");
+}
+
+static void on_link_ready(void *data, uint32_t events)
+{
+	(void)events;
+	dfwd_link_read(data);
 }

@@ -46,6 +46,8 @@ int dfwd_link_open(struct syncd *d, const struct rpc_service *notices,
 void dfwd_link_close(struct syncd *d);
 /* Called once per event loop iteration. */
 void dfwd_link_turn(struct syncd *d);
+/* Handles the replies and notices that wait. */
+void dfwd_link_read(struct syncd *d);
 
 bool dfwd_connected(const struct syncd *d);
 /* Whether dfwd is connected, but has answered nothing for about five seconds. */

@@ -447,15 +447,21 @@ int nn_send(int s, const void *data, size_t bytes, int flags UNUSED)
 	return r;
 }
 
+pid_t world_slow_replier;
+
 int nn_sendmsg(int s, const struct nn_msghdr *message, int flags UNUSED)
 {
 	const bool given = message->msg_controllen == NN_MSG;
 	struct raw_header *header = given ? *(void **)message->msg_control : message->msg_control;
 	const uint64_t key = header->key;
+	int r;
 
 	if (given)
 		nn_freemsg(header);
-	return send_to(&sockets[s], key, message->msg_iov->iov_base, message->msg_iov->iov_len);
+	r = send_to(&sockets[s], key, message->msg_iov->iov_base, message->msg_iov->iov_len);
+	if (self->pid == world_slow_replier)
+		turn_wait(NULL, NULL, world_ns + 100 * MILLISECOND);
+	return r;
 }
 
 int nn_recv(int s, void *data, size_t bytes, int flags)

@@ -74,6 +74,8 @@ extern int64_t world_ns;
 extern bool world_is_sleepy;
 /* While a test sets this, the helper threads of that process seem to be still running. */
 extern pid_t world_slow_helpers;
+/* While a test sets this, that process loses the processor for 0.1 s after each of its replies. */
+extern pid_t world_slow_replier;
 
 _Noreturn void world_fail(const char *reason);
 /* Returns `pointer`, or fails if it is NULL. */
