@@ -606,7 +606,8 @@ check_named() {
         dfwd_end KILL && comes_again && "$1_forgets" && third open &&
         guards_as_unit && comes_again && shut && start_slowly && until_true 30 third filtered &&
         h link del tap3 && card 3 && until_true 30 third filtered &&
-        did vport del vm3 && until_true 30 third open
+        did vport del vm3 && until_true 30 third open &&
+        until_true 30 not grep -qs vm3 "$STATE/device-places.json"
 }
 
 # No rule of the kernel knows where this device will be.
