@@ -412,7 +412,7 @@ static int check_members(const struct realised *realised, const struct proposed_
 	list_for_each (member, change->members)
 		samples_add_prefix(&comparison.old_samples, &member->address, member->bits);
 	if (adds) {
-		samples_add_estate(&comparison.old_samples, realised);
+		samples_add_estate(&comparison.old_samples, realised, NULL);
 		samples_add_named(&comparison.old_samples, policy, &realised->members,
 				  change->members);
 	}
@@ -493,7 +493,7 @@ static void compare_kept_denials(struct comparison *comparison, const struct pol
 		}
 	if (!denials.nr)
 		return;
-	samples_add_estate(&comparison->old_samples, realised);
+	samples_add_estate(&comparison->old_samples, realised, NULL);
 	samples_add_named(&comparison->old_samples, before, &realised->members, NULL);
 	samples_add_named(&comparison->old_samples, after, &(struct group_members){}, NULL);
 	samples_drop_repeated(&comparison->old_samples);

@@ -38,7 +38,7 @@ static void set_up_selection(struct obstacle_search *search)
 	struct selection *selection = &search->selection;
 
 	search->samples.arena = search->arena;
-	samples_add_estate(&search->samples, search->realised);
+	samples_add_estate(&search->samples, search->realised, NULL);
 	samples_add_named(&search->samples, search->policy, &search->realised->members, NULL);
 	samples_drop_repeated(&search->samples);
 	*selection =

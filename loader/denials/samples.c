@@ -24,19 +24,27 @@ bool samples_add_vport(struct samples *samples, const struct policy_vport *vport
 	return true;
 }
 
-void samples_add_estate(struct samples *samples, const struct realised *realised)
+static void add_if_selected(struct samples *samples, const struct policy_vport *vport,
+			    const struct operand_list *selectors)
+{
+	if (!selectors || vport_meant_by_list(&(struct vport_query){.vport = vport}, selectors))
+		samples_add_vport(samples, vport);
+}
+
+void samples_add_estate(struct samples *samples, const struct realised *realised,
+			const struct operand_list *selectors)
 {
 	const struct machine_set *machines = realised->remote.machines;
 
 	for (size_t i = 0; i < realised->vports->nr; i++) {
 		const struct policy_vport vport = vport_of_spec(realised->vports->list[i]->spec);
 
-		samples_add_vport(samples, &vport);
+		add_if_selected(samples, &vport, selectors);
 	}
 	for (size_t i = 0; i < realised->remote.nr; i++)
-		samples_add_vport(samples, &realised->remote.list[i]->vport);
+		add_if_selected(samples, &realised->remote.list[i]->vport, selectors);
 	for (size_t i = 0; i < machine_set_size(machines); i++)
-		samples_add_vport(samples, &machines->vports.items[i]->vport);
+		add_if_selected(samples, &machines->vports.items[i]->vport, selectors);
 }
 
 void samples_add_prefix(struct samples *samples, const struct dfw_addr *address, uint32_t bits)

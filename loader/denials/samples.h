@@ -23,8 +23,10 @@ struct samples {
 
 /* Adds a vport, unless one has its name. Returns whether it was added. */
 bool samples_add_vport(struct samples *samples, const struct policy_vport *vport);
-/* Adds the vports of all hosts, and the machines outside. */
-void samples_add_estate(struct samples *samples, const struct realised *realised);
+/* Adds the vports of all hosts, and the machines outside. Unless `selectors` is NULL, it takes only
+ * those that one of them means. None may be a group. */
+void samples_add_estate(struct samples *samples, const struct realised *realised,
+			const struct operand_list *selectors);
 /* Adds the first and the last address of the prefix. */
 void samples_add_prefix(struct samples *samples, const struct dfw_addr *address, uint32_t bits);
 /* Adds the prefixes of the policy's groups and rules, and some of each list of run-time members.

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Looks for an allowance that could admit what a denial no longer holds back. */
 #include "loader/denials/still_denied.h"
+#include "libdfw/model/policy/policy_members.h"
 
-#define DENIALS_MAX 32 /* each is compared with all rules */
+#define DENIALS_MAX   32 /* each is compared with all rules */
+#define SELECTORS_MAX 16 /* to try more on each vport takes longer than to index all vports */
 
 /* The rows at the ends of a rule. */
 struct sides {
@@ -89,6 +91,62 @@ static struct rule_list find_allowances(const struct realised *realised,
 	return found;
 }
 
+/* The selectors within some ends of rules. They mean each vport at these ends, and maybe more. */
+struct end_selectors {
+	struct arena *arena;
+	struct operand_list list;
+	bool *has_group;   /* by the group's index */
+	bool are_complete; /* nothing else, such as an address, brings a vport to an end */
+};
+
+static void add_selectors(struct end_selectors *selectors, const struct operand_list *end)
+{
+	bool has_wanted = false;
+
+	list_for_each (operand, end) {
+		if (operand->negated)
+			continue;
+		has_wanted = true;
+		if (operand_is_selector(operand)) {
+			*list_push(selectors->arena, &selectors->list) = *operand;
+		} else if (operand->kind != OPERAND_GROUP) {
+			selectors->are_complete = false;
+		} else if (!selectors->has_group[operand->group->index]) {
+			selectors->has_group[operand->group->index] = true;
+			add_selectors(selectors, &operand->group->members);
+		}
+	}
+	selectors->are_complete &= has_wanted;
+}
+
+/* Returns a few selectors that mean all vports at the denials' ends, or NULL. */
+static const struct operand_list *find_selectors(struct arena *arena,
+						 const struct realised *realised,
+						 const struct rule_list *denials)
+{
+	const struct group_members *members = &realised->members;
+	struct end_selectors selectors = {
+		.arena = arena,
+		.has_group = arena_new(arena, bool, realised->policy->groups.nr),
+		.are_complete = true,
+	};
+
+	list_for_each (denial, denials) {
+		add_selectors(&selectors, &(*denial)->from);
+		add_selectors(&selectors, &(*denial)->to);
+	}
+	for (size_t i = 0; i < members->nr_groups; i++) {
+		const struct group *group =
+			policy_members_target(realised->policy, members->groups[i].name, NULL);
+
+		if (group && selectors.has_group[group->index])
+			return NULL;
+	}
+	if (!selectors.are_complete || selectors.list.nr > SELECTORS_MAX)
+		return NULL;
+	return arena_copy(arena, &selectors.list, sizeof(selectors.list));
+}
+
 /* Adds the vports at the denials' ends. No others can be the peers that these hold back. */
 static void add_denied_vports(struct samples *peers, const struct realised *realised,
 			      const struct rule_list *denials)
@@ -96,7 +154,7 @@ static void add_denied_vports(struct samples *peers, const struct realised *real
 	struct samples estate = {.arena = peers->arena};
 	struct sides sides;
 
-	samples_add_estate(&estate, realised);
+	samples_add_estate(&estate, realised, find_selectors(peers->arena, realised, denials));
 	sides_init(&sides, realised, &estate);
 	list_for_each (denial, denials) {
 		sides_select(&sides, *denial);

@@ -285,6 +285,26 @@ static void test_lost_denials(void)
 		      !reaches(2, 1, 22));
 		CHECK(does("vport set vm2 --tag env=dev"));
 	}
+	TEST("...in whichever way the denial names the peer of that allowance")
+	{
+		static const char *const peers[] = {"outer", "10.77.0.1", "listed", "not vport vm2",
+						    "any-vport"};
+		const char *rules = "group inner { vport \"vm1*\" }\ngroup outer { inner }\n"
+				    "group listed { vport none }\n"
+				    "d: drop from tag env=dev to %s service ssh\n"
+				    "b: allow from tag env=prod to vport %s service ssh\n";
+
+		CHECK(enforces(text(rules, "outer", "vm1")) && does("group add listed 10.77.0.1"));
+		for (size_t i = 0; i < ARRAY_SIZE(peers); i++) {
+			CHECK(enforces(text(rules, peers[i], "vm1")));
+			CHECK(fails("vport set vm2 --tag env=prod", 2,
+				    "vport vm2: rule default/d"));
+			CHECK(enforces(text(rules, peers[i], "none")));
+			CHECK(does("vport set vm2 --tag env=prod") && !reaches(2, 1, 22));
+			CHECK(does("vport set vm2 --tag env=dev"));
+		}
+		CHECK(does("group del listed 10.77.0.1" FORCED));
+	}
 	TEST("a machine does not leave a denial, either")
 	{
 		CHECK(enforces("d: drop in from tag env=test\ndefault allow\n"));
