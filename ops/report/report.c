@@ -2,6 +2,7 @@
 /* Makes the report: sorts the vports into zones, and has the prover decide the cells. For a tenant,
  * all other vports count as outside, and their rules are not asked. */
 #include "ops/report/reporting.h"
+#include "ops/policy/revisions.h"
 #include "common/base/dict.h"
 #include "common/base/sorted.h"
 #include "libdfw/model/vports/tag_label.h"
@@ -271,10 +272,14 @@ static int read_active_policy(struct reporting *work, struct proof_inputs *input
 {
 	const struct policy_test_arguments active = {};
 	struct dated_policy texts;
-	const int r = policy_find_texts(work->context, work->arena, &active.policy, false, &texts);
+	unsigned int generation;
+	int r = policy_find_texts(work->context, work->arena, &active.policy, false, &texts);
 
+	if (r == 0)
+		r = revisions_active(work->context->instance, &generation);
 	if (r < 0)
 		return r;
+	work->has_policy_changed = generation != work->checked_generation;
 	work->report->generation = texts.generation;
 	return proof_inputs_read(work->context, &texts, &active, TEST_FOR_REPORT, inputs);
 }
@@ -300,7 +305,7 @@ static int read_given_policy(struct reporting *work)
 int reporting_begin(struct reporting *work)
 {
 	const struct report_arguments *arguments = work->arguments;
-	int r;
+	int r = 0;
 
 	if (work->context->local || work->context->host)
 		return fail_invalid("report: it always covers all hosts");
@@ -311,6 +316,10 @@ int reporting_begin(struct reporting *work)
 		return fail_invalid("report: at most %d zones can be named", MAX_NAMED_ZONES);
 	work->report->time = time(NULL);
 	work->report->of_tenant = work->context->view != NULL;
+	if (!arguments->vports)
+		r = reporting_read_problems(work);
+	if (r < 0)
+		return r;
 	if (arguments->policy.bundle)
 		r = read_given_policy(work);
 	else

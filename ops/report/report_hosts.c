@@ -8,6 +8,7 @@
 #include "libdfw/model/vports/tag_label.h"
 #include "ops/flows/filter.h"
 #include "ops/flows/flow_log.h"
+#include "ops/policy/revisions.h"
 #include "ops/policy/rules.h"
 #include "ops/rpc/instance.h"
 #include "ops/status/problems.h"
@@ -29,17 +30,27 @@ static void add_exposed(struct reporting *work, const struct reported_vport *own
 		*list_push(work->arena, &work->inputs.analysis.question.unenforced) = own->name;
 }
 
-/* Adds the devices without a vport, and the errors. `differing` gets the names of the hosts whose
- * kernels may have other rules than the policy's, and `lagging` those that lack a change. */
-static int read_problems(struct reporting *work, struct string_list *differing,
-			 struct string_list *lagging)
+int reporting_read_problems(struct reporting *work)
 {
 	const struct host_status_arguments arguments = {.warnings = true, .skip_assertions = true};
-	struct arena *arena = work->arena;
 	struct host_status status;
-	const int r = operation_invoke(host_status, work->context, arena, &arguments, &status);
+	int r = revisions_active(work->context->instance, &work->checked_generation);
 
-	list_for_each (problem, &status.problems) {
+	if (r == 0)
+		r = operation_invoke(host_status, work->context, work->arena, &arguments, &status);
+	if (r == 0)
+		work->problems = status.problems;
+	return r;
+}
+
+/* Adds the devices without a vport, and the errors. `differing` gets the names of the hosts whose
+ * kernels may have other rules than the policy's, and `lagging` those that lack a change. */
+static void add_problems(struct reporting *work, struct string_list *differing,
+			 struct string_list *lagging)
+{
+	struct arena *arena = work->arena;
+
+	list_for_each (problem, &work->problems) {
 		const bool lags =
 			problem->name == PROBLEM_LAG || problem->name == PROBLEM_NOT_REALISED;
 		const char *text = problem->text;
@@ -60,7 +71,6 @@ static int read_problems(struct reporting *work, struct string_list *differing,
 			text = arena_printf(arena, "host %s: %s", problem->host, text);
 		*list_push(arena, &work->report->notes) = text;
 	}
-	return r;
 }
 
 /* The report is about this host's policy and its list of vports. If it lags, the other hosts may
@@ -70,10 +80,9 @@ static int read_enforcement(struct reporting *work)
 	_cleanup_free_ char *own_host = own_host_name(work->context->instance);
 	struct string_list differing = {}, lagging = {};
 	struct vport_info_list listed;
-	int r = read_problems(work, &differing, &lagging);
+	int r;
 
-	if (r < 0)
-		return r;
+	add_problems(work, &differing, &lagging);
 	r = operation_invoke(vport_list, work->context, work->arena, NULL, &listed);
 	list_for_each (info, &listed) {
 		struct reported_vport *own = hash_table_find_name(&work->by_name, info->name);
@@ -96,6 +105,9 @@ static int read_enforcement(struct reporting *work)
 		else if (own_host && string_list_has(&lagging, own_host))
 			add_exposed(work, own, EXPOSURE_UNCONFIRMED,
 				    "the reporting host lags, so this one may have newer rules");
+		else if (work->has_policy_changed)
+			add_exposed(work, own, EXPOSURE_UNCONFIRMED,
+				    "the policy has changed while the report was made");
 	}
 	return r;
 }

@@ -6,6 +6,7 @@
 
 #include "ops/policy/analysis.h"
 #include "ops/report/report.h"
+#include "ops/status/status_records.h"
 
 struct reported_vport {
 	const struct policy_vport *vport;
@@ -37,6 +38,9 @@ struct reporting {
 	struct segmentation_report *report;
 	struct proof_inputs inputs;
 	struct proof_inputs active; /* only beside a draft */
+	struct found_problem_list problems;
+	unsigned int checked_generation; /* the active one before the problems were read */
+	bool has_policy_changed;	 /* ..and another was active once the policy was read */
 	int64_t period_ms;
 	LIST_OF(struct reported_vport) vports; /* those that the caller may see */
 	struct hash_table by_name, by_label;
@@ -68,6 +72,9 @@ void reporting_free(struct reporting *work);
 
 /* ---- report_hosts.c -------------------------------------------------------------------------- */
 
+/* Reads the problems of all hosts. Call it before the policy and the vports are read: a host that
+ * catches up in between would otherwise vouch for its outdated ones. Returns as dfw_run(). */
+int reporting_read_problems(struct reporting *work);
 /* Reads the period's traffic, hits and changes, and lists the VMs whose rules may not be in force.
  * Returns as dfw_run(). */
 int reporting_ask_hosts(struct reporting *work);

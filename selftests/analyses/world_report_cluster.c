@@ -170,19 +170,28 @@ static struct probes send_probes(void)
 
 /* ---- Reading the report ---------------------------------------------------------------------- */
 
-/* Returns dfwctl's exit status, or -1 if the host makes no report. */
-static int ask_for_report(int h, const char *options)
+static pid_t begin_report(int h, const char *options)
 {
-	int status;
-
 	on(h);
-	status = dfwctl(text("-j report %s", options));
+	return spawn_words("dfwctl", text("-j report %s", options), PRINTED_FILE);
+}
+
+/* Returns dfwctl's exit status, or -1 if the host makes no report. */
+static int await_report(pid_t reporter)
+{
+	const int status = await_printed(reporter);
+
 	if (status != 0 && status != HOST_IS_MISSING)
 		return -1;
 	if (record_decode(segmentation_report, arena_take_json(&arena, json_within(printed)),
 			  &arena, &report) < 0)
 		return -1;
 	return status;
+}
+
+static int ask_for_report(int h, const char *options)
+{
+	return await_report(begin_report(h, options));
 }
 
 /* Returns NULL if a zone has lost its only vport. */
@@ -766,6 +775,30 @@ static void fail_over(struct end *vm, int to)
 	check_no_report_hides_a_path();
 }
 
+/* h2 has missed a change when its report begins, and has it before the report goes on. */
+static void catch_up_during_report(void)
+{
+	struct probes before, after;
+	pid_t reporter;
+
+	kill(syncds[2], SIGSTOP);
+	change_policy();
+	pass_seconds(20);
+	before = send_probes();
+	reporter = begin_report(2, "");
+	pass_seconds(1);
+	kill(reporter, SIGSTOP);
+	kill(syncds[2], SIGCONT);
+	pass_seconds(3);
+	kill(reporter, SIGCONT);
+	if (!CHECK(or_show(await_report(reporter) >= 0, "report")))
+		return;
+	after = send_probes();
+	CHECK(!after.leaks);
+	on(2);
+	check_cells_against_probes(&before, &after);
+}
+
 /* ---- Two faults at once ---------------------------------------------------------------------- */
 
 static const struct fault *random_fault(void)
@@ -1064,6 +1097,12 @@ int main(void)
 		{
 			play_fault(&faults[i]);
 		}
+	TEST("nor if the reporting host catches up meanwhile")
+	{
+		catch_up_during_report();
+		check_sound_cluster();
+		print_story_of_failure();
+	}
 	TEST("nor at any step of a migration")
 	{
 		migrate(&ends[3], 1);
