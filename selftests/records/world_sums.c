@@ -98,6 +98,16 @@ static void talk(void)
 
 /* ---- Steps ----------------------------------------------------------------------------------- */
 
+/* A crash with unwritten records counts as one lost event, unless the next one comes too soon. */
+static unsigned int unwritten_crashes[HOSTS];
+
+static void start_dfwd_again(void)
+{
+	if (access("/run/dfw/t/flows.unwritten", F_OK) == 0)
+		unwritten_crashes[host - hosts]++;
+	CHECK(dfwd_start());
+}
+
 static void plug_in_at_next_host(void)
 {
 	home = (home + 1) % HOSTS;
@@ -174,7 +184,7 @@ static void fail_over(void)
 	talk();
 	on(former);
 	host->off = false;
-	CHECK(dfwd_start());
+	start_dfwd_again();
 	syncd_start(former);
 	CHECK(until(sees_all));
 	pass_ms(5000);
@@ -185,7 +195,7 @@ static void stop_dfwd_for_a_moment(int signal)
 	dfwd_end(signal);
 	talk();
 	pass_ms(world_below(3000));
-	CHECK(dfwd_start());
+	start_dfwd_again();
 }
 
 static void restart_dfwd(void)
@@ -201,7 +211,8 @@ static void crash_dfwd(void)
 static void crash_former_dfwd(void)
 {
 	on((home + HOSTS - 1) % HOSTS);
-	CHECK(dfwd_restarts());
+	dfwd_end(SIGKILL);
+	start_dfwd_again();
 }
 
 static const struct step {
@@ -258,6 +269,15 @@ static json_t *answer_to(const char *command)
 	return arena_take_json(&arena, json_within(printed));
 }
 
+static bool is_expected_note(const char *note)
+{
+	for (int h = 0; h < HOSTS; h++)
+		for (unsigned int nr = 1; nr <= unwritten_crashes[h]; nr++)
+			if (begins_with(note, arena_printf(&arena, "host h%d: %u events ", h, nr)))
+				return true;
+	return strstr(note, "dfwd did not run") || strstr(note, "begins only");
+}
+
 static void check_history(void)
 {
 	struct flow_log_result log = {};
@@ -276,9 +296,7 @@ static void check_history(void)
 		CHECK_EQ(bytes, service->bytes);
 	}
 	list_for_each (note, &log.coverage.notes)
-		CHECK(or_show(strstr(*note, "dfwd did not run") || strstr(*note, "begins only") ||
-				      strstr(*note, " 1 events were lost"), /* stands for a crash */
-			      *note));
+		CHECK(or_show(is_expected_note(*note), *note));
 }
 
 static void check_uses_in_report(void)
