@@ -691,32 +691,56 @@ static int take_rule_text(FILE *out, char *const *line, struct dfw_rule_text *to
 	return 0;
 }
 
+/* Returns the built-in rules, and then those of the policy whose ids are keys of `only`, or all if
+ * that is NULL. The other rules are not even read. The caller frees the list, which ends with NULL. */
+static const struct rule **list_wanted_rules(const struct policy *policy,
+					     const struct hash_table *only)
+{
+	const size_t nr_first = policy->first->rules.nr;
+	const struct rule **rules = calloc(nr_first + policy->nr_rules + 1, sizeof(*rules));
+	size_t nr = nr_first;
+
+	if (!rules)
+		return NULL;
+	for (size_t i = 0; i < nr_first; i++)
+		rules[i] = policy->first->rules.items[i];
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const uint32_t *id = &policy->sorted_ids.items[i];
+
+		if (!only || hash_table_find(only, id, sizeof(*id)))
+			rules[nr_first + policy->rules_by_id[i]->order] = policy->rules_by_id[i];
+	}
+	for (size_t i = nr_first; i < nr_first + policy->nr_rules; i++)
+		if (rules[i])
+			rules[nr++] = rules[i];
+	rules[nr] = NULL;
+	return rules;
+}
+
 int policy_rule_texts(const struct policy *policy, uint32_t generation,
 		      const struct hash_table *only, struct dfw_rule_text **texts, size_t *nr)
 {
 	const size_t nr_all = policy->first->rules.nr + policy->nr_rules + policy->implied.nr;
 	struct dfw_rule_text *to = calloc((only ? only->nr : nr_all) + DFW_DIRECTIONS, sizeof(*to));
+	_cleanup_free_ const struct rule **wanted = list_wanted_rules(policy, only);
 	_cleanup_free_ char *line = NULL;
 	size_t bytes;
 	/* One stream serves all rules: opening it takes as long as writing a rule. */
-	_cleanup_fclose_ FILE *out = to ? open_text(&line, &bytes) : NULL;
+	_cleanup_fclose_ FILE *out = to && wanted ? open_text(&line, &bytes) : NULL;
 	int r = out ? 0 : -ENOMEM;
 
 	*texts = to;
-	for (size_t i = 0; i <= policy->tiers.nr; i++) {
-		const struct tier *tier = i ? policy->tiers.items[i - 1] : policy->first;
+	for (size_t i = 0; r == 0 && wanted[i]; i++) {
+		const struct tier *tier = wanted[i]->tier;
 
-		for (size_t j = 0; j < tier->rules.nr; j++)
-			for (const struct rule *rule = tier->rules.items[j]; rule && r == 0;
-			     rule = rule->implies) {
-				if (only && !hash_table_find(only, &rule->id, sizeof(rule->id)))
-					continue;
-				snprintf(to->name, sizeof(to->name), "%s/%s", tier->name,
-					 rule->name);
-				to->id = rule->id;
-				write_rule(out, rule);
-				r = take_rule_text(out, &line, to++);
-			}
+		for (const struct rule *rule = wanted[i]; rule && r == 0; rule = rule->implies) {
+			if (only && !hash_table_find(only, &rule->id, sizeof(rule->id)))
+				continue;
+			snprintf(to->name, sizeof(to->name), "%s/%s", tier->name, rule->name);
+			to->id = rule->id;
+			write_rule(out, rule);
+			r = take_rule_text(out, &line, to++);
+		}
 	}
 	for (int i = 0; i < DFW_DIRECTIONS && r == 0; i++, to++) {
 		const char *direction = i == DFW_IN ? "in" : "out";

@@ -107,6 +107,26 @@ int main(void)
 		if (CHECK(policy))
 			CHECK(begins_with(policy->rules[1]->name, policy->rules[0]->name));
 	}
+	TEST("the texts of some ids are in the order of evaluation, with implied rules")
+	{
+		_cleanup_policy_ struct policy *policy =
+			must_parse("tier b { z: drop; y: allow out to fqdn a.example service https "
+				   "server-name }\n"
+				   "tier a { x: allow; w: drop service ssh }\n");
+		_cleanup_free_ struct dfw_rule_text *texts = NULL;
+		struct rule *const *rules = policy->rules;
+		const struct rule *wanted[] = {rules[1], rules[1]->implies, rules[3]};
+		struct hash_table ids = {};
+		size_t nr;
+
+		for (size_t i = 0; i < ARRAY_SIZE(wanted); i++)
+			hash_table_add(&arena, &ids, &wanted[i]->id, sizeof(wanted[i]->id), &ids);
+		CHECK_EQ(policy_rule_texts(policy, 1, &ids, &texts, &nr), 0);
+		CHECK_EQ(nr, ARRAY_SIZE(wanted) + DFW_DIRECTIONS);
+		for (size_t i = 0; i < ARRAY_SIZE(wanted); i++)
+			CHECK_EQ(texts[i].id, wanted[i]->id);
+		CHECK_TEXT(texts[2].name, "a/w");
+	}
 	arena_free(&arena);
 	return check_done();
 }
