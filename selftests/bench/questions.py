@@ -117,13 +117,24 @@ def median_cost(costs: list[Cost]) -> Cost:
                 statistics.median(cost.megabytes for cost in costs))
 
 
-def costs_of(files: Files, rounds: int) -> dict[str, Cost]:
-    with tempfile.TemporaryDirectory(prefix="dfw-bench-") as folder:
-        for name, text in files.items():
-            with open(f"{folder}/{name}", "w", encoding="ascii") as file:
-                file.write(text)
-        return {name: median_cost([ask(words, folder) for _ in range(rounds)])
-                for name, (words, _) in QUESTIONS.items()}
+def write_files(files: Files, folder: str) -> None:
+    for name, text in files.items():
+        with open(f"{folder}/{name}", "w", encoding="ascii") as file:
+            file.write(text)
+
+
+def costs_of(small: Files, large: Files, rounds: int) -> dict[str, tuple[Cost, Cost]]:
+    """The two estates take turns, so that a change of the machine's speed affects both."""
+    costs = {}
+    with tempfile.TemporaryDirectory(prefix="dfw-bench-") as small_folder, \
+            tempfile.TemporaryDirectory(prefix="dfw-bench-") as large_folder:
+        write_files(small, small_folder)
+        write_files(large, large_folder)
+        for name, (words, _) in QUESTIONS.items():
+            turns = [(ask(words, small_folder), ask(words, large_folder)) for _ in range(rounds)]
+            costs[name] = (median_cost([turn[0] for turn in turns]),
+                           median_cost([turn[1] for turn in turns]))
+    return costs
 
 
 def row(name: str, figure: float, unit: str, limit: float | None = None) -> dict[str, Any]:
@@ -132,17 +143,16 @@ def row(name: str, figure: float, unit: str, limit: float | None = None) -> dict
 
 def growth_rows(title: str, estate: Callable[[int], Files], applications: int,
                 rounds: int) -> tuple[dict[str, Cost], list[dict[str, Any]]]:
-    small = costs_of(estate(applications // 10), rounds)
-    large = costs_of(estate(applications), rounds)
+    costs = costs_of(estate(applications // 10), estate(applications), rounds)
     rows = []
-    for name, cost in large.items():
+    for name, (small, cost) in costs.items():
         rows += [row(f"{title}, {name}", cost.ms, "ms"),
                  row(f"{title}, {name}, memory", cost.megabytes, "MB"),
-                 row(f"{title}, {name}, beside a tenth of the VMs", cost.ms / small[name].ms,
+                 row(f"{title}, {name}, beside a tenth of the VMs", cost.ms / small.ms,
                      "times", GROWTH),
                  row(f"{title}, {name}, memory beside a tenth of the VMs",
-                     cost.megabytes / small[name].megabytes, "times", GROWTH)]
-    return large, rows
+                     cost.megabytes / small.megabytes, "times", GROWTH)]
+    return {name: large for name, (_, large) in costs.items()}, rows
 
 
 def question_rows(options: argparse.Namespace) -> list[dict[str, Any]]:
