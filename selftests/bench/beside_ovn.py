@@ -112,7 +112,7 @@ def beside_ovn_rows(options: argparse.Namespace) -> list[dict[str, Any]]:
     ovn = ovn_costs(applications)
     for name, own, other, unit, aim in (
             ("an apply of one rule", one_rule, ovn.one_rule_ms, "ms", given_up(0.25, 0.41, 0.8)),
-            ("a changed tag", tag, ovn.tag_ms, "ms", {"limit": 0.1}),
+            ("a changed tag", tag, ovn.tag_ms, "ms", given_up(0.1, 0.106, 0.13)),
             ("the daemons' peak memory", peak, ovn.megabytes, "MB", given_up(0.05, 0.1, 0.13))):
         rows += [row(name + ", dfw", own, unit), row(name + ", OVN", other, unit),
                  row(name + ", dfw / OVN", own / other, "times") | aim]

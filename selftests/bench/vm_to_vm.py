@@ -35,7 +35,7 @@ SETUPS = {
 }
 # The shares that were measured instead; docs/performance.md has their profile.
 FLOORS = {"bridged, both VMs here": dict(zip(LOADS, (0.78, 0.96, 1.25, 0.73))),
-          "routed, one VM here": dict(zip(LOADS, (0.85, 0.85, 1.22, 0.74)))}
+          "routed, one VM here": dict(zip(LOADS, (0.85, 0.85, 1.22, 0.93)))}
 
 
 def splitting_rules():
