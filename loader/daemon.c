@@ -698,7 +698,7 @@ static void dfwd_turn(void *data)
 			events_consume(&d->events);
 		loop_wake(&d->loop, flow_log_hurry(&d->flow_log) ? d->loop.now_ms : d->tick_ms);
 	} else {
-		cluster_link_send_replies(d);
+		control_send_replies(d);
 	}
 	if (d->stop) {
 		d->loop.stop = d->loop.now_ms >= d->stop_ms;

@@ -93,14 +93,6 @@ static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport
 	return json_incref(json);
 }
 
-static bool has_vports_to_tell(const struct dfwd *d)
-{
-	const struct vports *vports = &d->vports;
-
-	return d->cluster.link.fd >= 0 &&
-	       (vports->news.all || vports->news.unsent.nr || vports->news.gone);
-}
-
 static void tell_vports(struct dfwd *d)
 {
 	const struct vports *vports = &d->vports;
@@ -137,27 +129,6 @@ static void tell_hello(struct dfwd *d)
 			   d->object.exchange, d->object.tombstones};
 
 	send_notice(d, &operation_link_hello, &hello, fds, ARRAY_SIZE(fds));
-}
-
-void cluster_link_reply(struct dfwd *d, struct control_call *call, json_t *result)
-{
-	struct cluster_link *cluster = &d->cluster;
-
-	if (!has_vports_to_tell(d)) {
-		control_done(call, result);
-		return;
-	}
-	*list_push(&cluster->reply_arena, &cluster->replies) = (struct pending_reply){call, result};
-}
-
-void cluster_link_send_replies(struct dfwd *d)
-{
-	struct cluster_link *cluster = &d->cluster;
-
-	list_for_each (reply, &cluster->replies)
-		control_done(reply->call, reply->result);
-	cluster->replies = (typeof(cluster->replies)){};
-	arena_free(&cluster->reply_arena);
 }
 
 /* ---- Connecting ------------------------------------------------------------------------------ */
@@ -244,12 +215,12 @@ void cluster_link_turn(struct dfwd *d)
 	remote_vports_note_devices(vports);
 	if (vports->news.unresolved.nr)
 		vports_realise_pending(&d->realised);
-	if (has_vports_to_tell(d))
+	if (d->cluster.link.fd >= 0 && vports_have_news(vports))
 		tell_vports(d);
 	if (d->cluster.link.fd >= 0 && d->editor.quarantines.untold)
 		send_notice(d, &operation_link_quarantined, &(struct empty){}, NULL, 0);
 	d->editor.quarantines.untold = false;
-	cluster_link_send_replies(d);
+	control_send_replies(d);
 	if (d->cluster.link.fd >= 0 && d->cluster.audited.batch.entries.nr)
 		tell_audited(d);
 	tell_sought(d);

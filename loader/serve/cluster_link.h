@@ -8,14 +8,7 @@
 #include "libdfw/control/sync_link.h"
 #include "loader/state/slot_set.h"
 
-struct control_call;
 struct dfwd;
-
-/* The reply to a change of vports that dfwsyncd has not been told of yet. */
-struct pending_reply {
-	struct control_call *call;
-	json_t *result;
-};
 
 /* dfwd's end of the link to dfwsyncd; <sync_link.h> has the protocol. Nothing here blocks, and dfwd
  * works normally without dfwsyncd. */
@@ -31,19 +24,11 @@ struct cluster_link {
 	struct audit_backlog audited; /* audit entries that dfwsyncd has not got yet */
 	bool watches_capacity;	      /* messages are queued until the socket is writable */
 	bool refused;		      /* a failure to connect has been logged */
-	LIST_OF(struct pending_reply) replies;
-	struct arena reply_arena;
 };
 
 void cluster_link_close(struct dfwd *d);
 
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);
-
-/* Ends a write like control_done(). If vports have changed, the reply waits for the end of this
- * turn, when dfwsyncd is told: the caller's next request may go there. */
-void cluster_link_reply(struct dfwd *d, struct control_call *call, json_t *result);
-/* Sends the replies that wait. */
-void cluster_link_send_replies(struct dfwd *d);
 
 #endif

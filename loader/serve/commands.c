@@ -205,6 +205,29 @@ static void reply_with_failure(int r, const struct reply *reply)
 	control_reply(reply->call, &failure);
 }
 
+struct pending_reply {
+	struct control_call *call;
+	json_t *result;
+};
+
+/* Like control_done(), but the reply to a write waits until dfwsyncd is told of the changed vports.
+ * The caller's next request may go there. */
+static void reply_with_result(struct dfwd *d, struct control_call *call, json_t *result)
+{
+	if (call->operation->writes && d->cluster.link.fd >= 0 && vports_have_news(&d->vports))
+		*list_push(NULL, &d->replies) = (struct pending_reply){call, result};
+	else
+		control_done(call, result);
+}
+
+void control_send_replies(struct dfwd *d)
+{
+	list_for_each (reply, &d->replies)
+		control_done(reply->call, reply->result);
+	free(d->replies.items);
+	d->replies = (typeof(d->replies)){};
+}
+
 /* Runs dfwd's handler for the operation. If dfwd has none, it runs the handler of ops/, which a
  * local client such as dfwctl would run in its own process. */
 static int run_handler(struct dfwd *d, const struct control_call *call, struct reply *reply)
@@ -245,10 +268,8 @@ static void attempt_call(struct control_call *call)
 		log_debug("%s waits for the compiler", call->operation->name);
 	else if (r < 0)
 		reply_with_failure(r, &reply);
-	else if (reply.call && call->operation->writes)
-		cluster_link_reply(d, call, TAKE_PTR(reply.result));
 	else if (reply.call)
-		control_done(call, TAKE_PTR(reply.result));
+		reply_with_result(d, call, TAKE_PTR(reply.result));
 	json_decref(reply.result);
 	policy_errors_free(&reply.errors);
 }

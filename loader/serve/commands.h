@@ -13,5 +13,8 @@ int control_open(struct dfwd *d);
 void control_close(struct dfwd *d);
 /* Serves the pending requests. */
 void control_serve(struct dfwd *d);
+/* Sends the replies to the writes that have changed vports. Call it in each turn of the loop, once
+ * dfwsyncd is told of these changes. */
+void control_send_replies(struct dfwd *d);
 
 #endif

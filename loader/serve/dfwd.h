@@ -56,6 +56,7 @@ struct dfwd {
 	struct policy_queue policy_queue;
 	struct rpc_socket control;
 	struct rpc_socket followers;
+	LIST_OF(struct pending_reply) replies; /* see control_send_replies() */
 	struct cluster_link cluster;
 	uint64_t started_ns;
 	bool stop;

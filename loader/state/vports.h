@@ -60,6 +60,12 @@ struct vports {
 	} news;
 };
 
+/* Whether dfwsyncd has yet to be told of a change. */
+static inline bool vports_have_news(const struct vports *vports)
+{
+	return vports->news.all || vports->news.unsent.nr || vports->news.gone;
+}
+
 /* Marks a vport as changed, for dfwsyncd and the policy's tables. Call it after each change that
  * does not go through a revision. With `save`, the change is also written to state.db. */
 void vports_touch(struct vports *vports, const struct vport *vport, bool save);

@@ -692,7 +692,7 @@ static int take_rule_text(FILE *out, char *const *line, struct dfw_rule_text *to
 }
 
 /* Returns the built-in rules, and then those of the policy whose ids are keys of `only`, or all if
- * that is NULL. The other rules are not even read. The caller frees the list, which ends with NULL. */
+ * that is NULL. No other rule is read. The caller frees the list, which ends with NULL. */
 static const struct rule **list_wanted_rules(const struct policy *policy,
 					     const struct hash_table *only)
 {
