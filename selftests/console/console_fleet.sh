@@ -34,7 +34,8 @@ must "a user logs in" log_in ann --role operator
 leave
 if [[ ${1:-} == reference ]]; then
     while read -r name && [[ $name ]]; do
-        load "$name" && leave && echo "$READY" >&3 || echo "failed: $FAIL_REASON" >&3
+        load "$name" && leave && echo "$READY" >&3 ||
+            echo "failed: ${FAIL_REASON//$'\n'/ }" >&3
     done
     exit
 fi
