@@ -127,21 +127,10 @@ static int read_vport_entry(const struct vports *vports, const char *name, const
 		return fail(-EINVAL,
 			    "vport %s: a vport needs the MAC of its VM, or the name of its device",
 			    read->name);
-	keep_platforms_vm(read, vports_find(vports, read->name));
+	keep_platforms_vm(read, vports_find_described(vports, read));
 	vms_find_id(vports, read);
 	*spec = TAKE_PTR(read);
 	return 0;
-}
-
-/* Whether `spec` has the device of `old`, and one of its MACs if both have any. */
-static bool is_same_guest(const struct vport_spec *spec, const struct vport_spec *old)
-{
-	bool same = !spec->nr_macs || !old->nr_macs;
-
-	for (size_t i = 0; i < spec->nr_macs; i++)
-		for (size_t k = 0; k < old->nr_macs; k++)
-			same |= memcmp(&spec->macs[i], &old->macs[k], sizeof(old->macs[k])) == 0;
-	return same && strcmp(spec->dev, old->dev) == 0;
 }
 
 static int check_entry(struct realised *realised, const struct vport_list *list,
@@ -156,7 +145,7 @@ static int check_entry(struct realised *realised, const struct vport_list *list,
 	 * name. */
 	if (r == 0 && list->forwarded &&
 	    !is_waived_by_name(list->request->force, CHECK_RUNNING_VM) && plan->vport &&
-	    plan->vport->ifindex && !is_same_guest(plan->spec, plan->vport->spec))
+	    plan->vport->ifindex && !spec_is_same_guest(plan->spec, plan->vport->spec))
 		r = fail(-EEXIST,
 			 "vport %s filters a running VM on %s of another host, and the list has "
 			 "another device or MAC: correct the list, or give --force=running-vm",
@@ -196,10 +185,10 @@ static int plans_conflict(const struct plans *plans, const struct vport_spec *sp
 static int plan_entry(struct vport_editor *editor, const struct vport_list *list,
 		      struct vm_entry *entry, struct plans *plans)
 {
-	struct plan plan = {.vport = vports_find(editor->vports, entry->spec->name)};
+	struct plan plan = {.vport = vports_find_described(editor->vports, entry->spec)};
 	int r = 0;
 
-	if (vport_equal(editor->vports, entry->spec) &&
+	if (plan.vport && vport_equal(editor->vports, entry->spec) &&
 	    spec_has_record_of(entry->spec, plan.vport->spec)) {
 		plans->unchanged++;
 		return 0;

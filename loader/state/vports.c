@@ -176,6 +176,27 @@ struct vport *vports_find_replaced(const struct vports *vports, const struct vpo
 	return NULL;
 }
 
+bool spec_is_same_guest(const struct vport_spec *spec, const struct vport_spec *old)
+{
+	bool same = !spec->nr_macs || !old->nr_macs;
+
+	for (size_t i = 0; i < spec->nr_macs; i++)
+		for (size_t k = 0; k < old->nr_macs; k++)
+			same |= memcmp(&spec->macs[i], &old->macs[k], sizeof(old->macs[k])) == 0;
+	return same && strcmp(spec->dev, old->dev) == 0;
+}
+
+struct vport *vports_find_described(const struct vports *vports, const struct vport_spec *spec)
+{
+	struct vport *vport = vports_find(vports, spec->name);
+
+	if (!vport || !vport->spec->released || spec_follower(vport->spec))
+		return vport;
+	if (gives_way(vport, spec) && !spec_is_same_guest(spec, vport->spec))
+		return NULL;
+	return vport;
+}
+
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,
 		    const struct vport *except)
 {

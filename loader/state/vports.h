@@ -91,6 +91,11 @@ struct view_device vport_examine(const struct vports *vports, struct device_prob
 /* Finds a vport that dfwd has re-created for a returning VM, and that a new vport with the same
  * device would replace. Returns NULL if there is none. */
 struct vport *vports_find_replaced(const struct vports *vports, const struct vport_spec *spec);
+/* Whether `spec` has the device of `old`, and one of its MACs if both have any. */
+bool spec_is_same_guest(const struct vport_spec *spec, const struct vport_spec *old);
+/* Finds the vport that an entry of a list describes, by its name. Returns NULL also if that vport
+ * only awaits a returning VM, and the entry is another guest's, which replaces it. */
+struct vport *vports_find_described(const struct vports *vports, const struct vport_spec *spec);
 /* Returns -EEXIST (logged) if the spec conflicts with an uplink or a vport other than `except`.
  * Without `except` the spec is a new vport's, and a vport that it would replace is no conflict. */
 int vports_conflict(const struct vports *vports, const struct vport_spec *spec,

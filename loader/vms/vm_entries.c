@@ -27,7 +27,7 @@ void vm_entries_free(struct vm_entries *entries)
 static const struct vport_spec *present_spec(const struct vm_entries *entries,
 					     const struct vm_entry *entry)
 {
-	const struct vport *vport = vports_find(entries->editor->vports, entry->spec->name);
+	const struct vport *vport = vports_find_described(entries->editor->vports, entry->spec);
 
 	return vport ? vport->spec : NULL;
 }
@@ -74,6 +74,28 @@ static struct string_map differences(struct arena *arena, const struct string_ma
 
 /* ---- The VMs --------------------------------------------------------------------------------- */
 
+static bool is_replaced(const struct vm_entries *entries, const struct vport *vport)
+{
+	if (!vport->returned)
+		return false;
+	list_for_each (entry, entries)
+		if (streq(entry->spec->name, vport->spec->name))
+			return !present_spec(entries, entry);
+	return false;
+}
+
+/* Returns the VM's vports on this host, without those that the list replaces. */
+static struct vm_vports staying_vports(struct vm_entries *entries, const char *id)
+{
+	const struct vm_vports all = vm_vports_of(entries->editor, &entries->arena, id, NULL);
+	struct vm_vports staying = {};
+
+	list_for_each (vport, &all)
+		if (!is_replaced(entries, *vport))
+			*list_push(&entries->arena, &staying) = *vport;
+	return staying;
+}
+
 static struct listed_vm *find_vm(struct vm_entries *entries, const struct vm_entry *entry)
 {
 	const char *id = id_of(entries, entry->spec);
@@ -83,7 +105,7 @@ static struct listed_vm *find_vm(struct vm_entries *entries, const struct vm_ent
 	if (!vm) {
 		vm = arena_new(&entries->arena, struct listed_vm, 1);
 		dict_put(&entries->vms, id, vm);
-		vm->vports = vm_vports_of(entries->editor, &entries->arena, id, NULL);
+		vm->vports = staying_vports(entries, id);
 		vm->before = vm_record_of_vports(&entries->arena, &vm->vports);
 		vm->last_version = vm_facts_last_since(entries->editor->instance->db, id);
 	}

@@ -625,6 +625,27 @@ static void play_step(void)
 		      "setting-overridden"));
 }
 
+/* The VM's first host still remembers the second NIC that has migrated away, and blocks its device
+ * when that appears again. */
+static void replace_nic_elsewhere(struct vm *vm)
+{
+	int first_host;
+
+	destroy(vm);
+	CHECK(agrees_with_model() && create(vm));
+	hot_plug(vm);
+	CHECK(agrees_with_model() && set_role_of_nic(vm) && agrees_with_model());
+	first_host = vm->host;
+	CHECK(migrate(vm) && agrees_with_model() && hot_unplug(vm));
+	while (check_state.ok && vm->host != first_host)
+		CHECK(agrees_with_model() && migrate(vm));
+	CHECK(agrees_with_model());
+	vm->nics[1].number = ++last_number;
+	plug_device(vm, 1);
+	apply_entry(vm, entry_of(vm, 1));
+	CHECK(agrees_with_model());
+}
+
 static void begin_platform(void)
 {
 	platform_folder = text("%s/platform", hosts[0].folder);
@@ -657,6 +678,10 @@ int main(void)
 			play_step();
 		for (size_t i = 0; !check_state.ok && i < story.nr; i++)
 			printf("# %s\n", story.items[i]);
+	}
+	TEST("a list adds a new NIC with the name and device of one that has migrated away")
+	{
+		replace_nic_elsewhere(&vms[ARRAY_SIZE(vms) - 1]);
 	}
 	EACH_HOST (h)
 		if (followers[h])
