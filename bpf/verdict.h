@@ -430,19 +430,25 @@ static __always_inline bool flow_can_be_logged_by_event(const struct dfw_flow *f
 #define LAPSED_EVENTS_BURST 20
 
 /* Whether the flow history gets an event for a flow that its scans may not have read in full. These
- * events share the limit of drops, and leave most of its burst to them. */
+ * events share the limit of drops, and leave most of its burst to them. Beyond the limit,
+ * `untold_ns` lets the next scan find out whether it has missed anything. */
 static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flow *flow)
 {
 	const __u64 now_ns = context_now_ns(), step_ns = NS_PER_SECOND / LIMITED_EVENTS_PER_SECOND;
 	struct dfw_direction_counters *own;
+	struct dfw_vport_state *state;
 
 	if (flow->last_seen_ns + SCANNED_WITHIN_NS < now_ns)
 		return false;
 	own = vport_counters(slot, DFW_IN);
-	if (!own || own->events.bucket_ns > now_ns + LAPSED_EVENTS_BURST * step_ns)
-		return false;
-	return bucket_take(&own->events.bucket_ns, now_ns, LIMITED_EVENTS_PER_SECOND,
-			   LIMITED_EVENTS_BURST);
+	if (own && own->events.bucket_ns <= now_ns + LAPSED_EVENTS_BURST * step_ns &&
+	    bucket_take(&own->events.bucket_ns, now_ns, LIMITED_EVENTS_PER_SECOND,
+			LIMITED_EVENTS_BURST))
+		return true;
+	state = vport_state(slot);
+	if (state && state->untold_ns < flow->last_seen_ns)
+		state->untold_ns = flow->last_seen_ns;
+	return false;
 }
 
 /* Reports the end of a locked flow that has expired, or whose key a new flow takes. */

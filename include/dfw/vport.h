@@ -330,9 +330,11 @@ struct dfw_vport_state {
 	 * TCP segments without a flow. */
 	struct dfw_proven proven[DFW_OWN_PROVEN];
 	struct dfw_lost_segment lost_segments[DFW_OWN_LOST_SEGMENTS];
+	/* the latest packet of the flows whose end the rate limit has kept from the flow history */
+	__u64 untold_ns;
 };
 DFW_ASSERT_SIZE(struct dfw_vport_state,
-		188 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
+		196 + 12 * DFW_KINDS + 8 * DFW_OWN_PROVEN + 12 * DFW_OWN_LOST_SEGMENTS);
 
 /* Returns how many flows or notes of the kinds from `first` to `last` the vport has. */
 DFW_INLINE __s64 dfw_vport_count(const struct dfw_vport_state *state, __u32 first, __u32 last)

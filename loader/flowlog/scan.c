@@ -39,7 +39,8 @@ struct scanned_vport {
 	uint64_t passed, begun; /* the datapath's counts of packets and flows */
 	/* flows that began after the last scan's cutoff, left for the next */
 	int64_t early;
-	int64_t told; /* new flows that no scan will find, but an event has told of */
+	int64_t told;	    /* new flows that no scan will find, but an event has told of */
+	uint64_t untold_ns; /* that of the vport's state at the last scan */
 	struct logged_flows flows;
 	bool has_copies; /* flows have come from another host since the last scan */
 	struct aggregate *nameless;
@@ -495,12 +496,26 @@ static int64_t count_unseen(const struct vport_scan *vport_scan)
 	       vport_scan->scanned->told;
 }
 
+/* Whether a flow has had packets since the last scan, and has then lapsed without an event. */
+static bool take_untold(struct scanned_vport *scanned)
+{
+	const uint64_t known_ns = MAX(scanned->since_ns, scanned->untold_ns);
+	struct dfw_vport_state state = {};
+
+	map_get(scanned->vport->state, ONLY_KEY, &state);
+	scanned->untold_ns = state.untold_ns;
+	return state.untold_ns > known_ns;
+}
+
 static void end_logging(struct vport_scan *vport_scan)
 {
 	struct scanned_vport *scanned = vport_scan->scanned;
 	const int64_t open = vport_scan->due - vport_scan->counted;
 	const int64_t unseen = count_unseen(vport_scan);
 
+	/* A flow that is missing as a whole has its own gap. */
+	if (take_untold(scanned) && unseen <= 0)
+		vport_scan->scan->batch->losses[LOSS_EVENTS]++;
 	if (scanned->nameless && vport_scan->has_names)
 		find_names(vport_scan);
 	logged_flows_end_scan(&scanned->flows);
@@ -561,7 +576,7 @@ static bool skips_slot(const struct scan *scan)
 /* The events of flows that have ended during the scan may still wait in the ring. */
 static void conclude_vport_scan(struct scan *scan)
 {
-	if (scan->vport_scan->logs && count_unseen(scan->vport_scan) > 0)
+	if (scan->vport_scan->logs)
 		events_consume_waiting(scan->realised->events);
 	/* An event may have removed the vport. */
 	if (scan->vport_scan)

@@ -74,6 +74,30 @@ static bool calls_again(struct conversation *c, int times)
 	return passes;
 }
 
+#define MORE_THAN_TOLD (TOLD_AT_ONCE + 1)
+
+/* vm3 connects to this port from more ports than the datapath tells of at once. */
+static bool calls_from_many(struct conversation *each, uint16_t port)
+{
+	bool passes = true;
+
+	for (int i = 0; i < MORE_THAN_TOLD; i++) {
+		each[i] = (struct conversation){
+			.vm = 3, .peer = 20, .vm_port = (uint16_t)(9100 + i), .peer_port = port};
+		passes &= calls(&each[i]);
+	}
+	return passes;
+}
+
+static bool resets_many(struct conversation *each)
+{
+	bool passes = true;
+
+	for (int i = 0; i < MORE_THAN_TOLD; i++)
+		passes &= segment(&each[i], false, TH_RST | TH_ACK, 0);
+	return passes;
+}
+
 static bool is_called(int peer, int vm, uint16_t port)
 {
 	on_host_of(vm);
@@ -568,7 +592,27 @@ static void test_limits(void)
 			      segment(&c, true, TH_RST | TH_ACK, 0));
 		CHECK(has_rows("--local --port 9012", "{'flows':2,'answered':false}"));
 	}
-	TEST("in a flood of these, the flows that come and go between two scans are counted")
+	TEST("many ports may be used again at once, if a scan has read their flows to the end")
+	{
+		struct conversation each[MORE_THAN_TOLD];
+
+		CHECK(calls_from_many(each, 9013) && resets_many(each));
+		passes_seconds(5);
+		CHECK(calls_from_many(each, 9013) && resets_many(each));
+		CHECK(has_rows("--local --port 9013", "{'flows':44,'bytes':7040}"));
+		CHECK(shows("-j flow history --local --since 1m", "{'complete':true}"));
+	}
+	TEST("if their last bytes came after that scan, the history says that some are missing")
+	{
+		struct conversation each[MORE_THAN_TOLD];
+
+		CHECK(calls_from_many(each, 9014));
+		passes_seconds(5);
+		CHECK(resets_many(each) && calls_from_many(each, 9014) && resets_many(each));
+		CHECK(has_rows("--local --port 9014", "{'flows':44,'bytes':7000}"));
+		CHECK(shows("flow history --local --since 1m", "h2: 1 events were lost"));
+	}
+	TEST("in a flood on one port, the flows that come and go between two scans are counted")
 	{
 		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9011};
 
