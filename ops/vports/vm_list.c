@@ -10,7 +10,6 @@
 #include "ops/rpc/instance.h"
 #include "ops/status/vport_lag.h"
 #include "libdfw/control/request.h"
-#include "common/base/clock.h"
 
 RECORD_DEFINE(vm_setting, VM_SETTING_FIELDS);
 RECORD_DEFINE(vm_settings, VM_SETTINGS_FIELDS);
@@ -334,35 +333,17 @@ static int list_gone_vms(const struct dfw_context *context, struct arena *arena,
 	return query.error;
 }
 
-/* dfwd saves other hosts' vports a moment after dfwsyncd has got them. */
-static void wait_until_saved(const struct dfw_context *context, const struct vm_info_list *vms)
-{
-	const uint64_t end_ns = monotonic_ns() + 2 * SECOND_NS;
-	_cleanup_db_ struct db *db = NULL;
-
-	store_open_vports(context->instance, &db);
-	list_for_each (vm, vms)
-		list_for_each (vport, &vm->vports)
-			while (store_count_named(db, *vport) == 0 && monotonic_ns() < end_ns)
-				sleep_ms(10);
-}
-
 static int list_vms(const struct dfw_context *context, struct arena *arena,
 		    const struct vm_list_arguments *arguments, struct vm_info_list *result)
 {
-	const bool waits = arguments->current && in_cluster(context->instance);
-	int r;
-
 	if (arguments->gone && arguments->ids.nr)
 		return fail_invalid("give either \"gone\" or \"ids\"");
 	if (arguments->gone)
 		return list_gone_vms(context, arena, result);
-	if (waits && !vport_lag_catch_up(context, arena))
+	if (arguments->current && in_cluster(context->instance) &&
+	    !vport_lag_catch_up(context, arena))
 		reply_lacks(context, NULL, "this host lacks the latest vports of other hosts");
-	r = describe_vms(context, arena, NULL, &arguments->ids, result);
-	if (waits)
-		wait_until_saved(context, result);
-	return r;
+	return describe_vms(context, arena, NULL, &arguments->ids, result);
 }
 
 OPERATION_RUNS(vm_list, list_vms);

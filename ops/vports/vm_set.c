@@ -49,6 +49,7 @@ struct vm_job {
 	const struct vm_set_arguments *arguments;
 	struct db *db;
 	bool has_other_hosts;
+	bool has_waited;		   /* for dfwd to save the vports of other hosts */
 	DICT_OF(struct chosen_nic) chosen; /* by the name of the vport */
 	LIST_OF(struct host_batch) batches;
 	const char *id;		       /* joins the audit entries of several hosts; or NULL */
@@ -91,10 +92,37 @@ static int choose_tagged(struct vm_job *job, const struct vm_change *change)
 	return r;
 }
 
+/* dfwd saves other hosts' vports a moment after dfwsyncd has got them, and the lists show them. */
+static void wait_until_saved(const struct vm_job *job)
+{
+	const uint64_t end_ns = monotonic_ns() + CATCH_UP_MS * 1000000ULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_info_list vports;
+
+	if (operation_invoke(vport_list, job->context, &arena, NULL, &vports) < 0) {
+		failure_forget();
+		return;
+	}
+	list_for_each (vport, &vports)
+		while (store_count_named(job->db, vport->name) == 0 && monotonic_ns() < end_ns)
+			sleep_ms(10);
+}
+
+static struct vm_nics nics_named(struct vm_job *job, const char *name)
+{
+	const struct vm_nics known = store_nics_named(job->db, job->arena, name);
+
+	if (known.nr || !job->db || !job->has_other_hosts || job->has_waited)
+		return known;
+	job->has_waited = true;
+	wait_until_saved(job);
+	return store_nics_named(job->db, job->arena, name);
+}
+
 /* The host that gets a name which is unknown here decides what it means. */
 static int choose_named(struct vm_job *job, const struct vm_change *change)
 {
-	const struct vm_nics known = store_nics_named(job->db, job->arena, change->name);
+	const struct vm_nics known = nics_named(job, change->name);
 	struct vm_selection vm;
 	int r = as_invalid(vm_select(job->arena, &known, change->name, change->nic, &vm));
 

@@ -264,6 +264,23 @@ static void test_imports(void)
 			CHECK(shows("vm import " ROWS " --outside", "VMs 1, machines outside 0"));
 		}
 	}
+	TEST("a change finds a VM that is listed, although dfwd has not saved it yet")
+	{
+		pid_t command;
+		int status;
+
+		kill(hosts[0].dfwd, SIGSTOP);
+		on(1);
+		CHECK(adds_idle("late", 31));
+		poll(NULL, 0, 500);
+		on(0);
+		command = spawn_words("dfwctl", "vport set manual/late --tag +app=shop", host->log);
+		poll(NULL, 0, 500);
+		kill(hosts[0].dfwd, SIGCONT);
+		CHECK(waitpid(command, &status, 0) == command && status == 0);
+		CHECK(soon_shows("-j vm show late", "{'tags':{'app':'shop'}}"));
+		CHECK(fails("vport set manual/never --tag +app=shop", 2, "there is no vport"));
+	}
 	TEST("a change waits for a host that is too busy to answer")
 	{
 		pid_t command;
