@@ -21,6 +21,7 @@ import sqlite3
 import subprocess
 import sys
 import time
+import traceback
 
 import probes
 import twin
@@ -133,13 +134,24 @@ def states():
     return {vport["name"]: vport["state"] for vport in ctl("vport", "list")}
 
 
+def program_of(pid):
+    try:
+        return os.path.basename(os.readlink(f"/proc/{pid}/exe"))
+    except OSError:
+        return None
+
+
 def pid_of(program):
-    for path in glob.glob("/proc/[0-9]*"):
+    """The program's own process, and none of the children that it forks for a while."""
+    for path in glob.glob("/proc/[0-9]*/stat"):
         try:
-            if os.path.basename(os.readlink(path + "/exe")) == program:
-                return int(path[6:])
+            with open(path) as file:
+                parent = file.read().rpartition(")")[2].split()[1]
         except OSError:
-            pass
+            continue
+        pid = int(path.split("/")[2])
+        if program_of(pid) == program and program_of(parent) != program:
+            return pid
     return None
 
 
@@ -766,8 +778,8 @@ def a_pod_without_the_plugin_is_named_and_starts_as_fast():
 
 def a_label_costs_no_new_policy_in_a_cluster_of_any_size():
     def work():
-        return [sum(int(open(path).read().split()[0]) / 1e6
-                    for path in glob.glob(f"/proc/{pid_of(program)}/task/*/schedstat"))
+        """Milliseconds of processor time, see clock_getcpuclockid(3)."""
+        return [1000 * time.clock_gettime(~pid_of(program) << 3 | 2)
                 for program in ["dfwd", "dfw-follow"]]
 
     def rules():
@@ -859,6 +871,7 @@ def main():
             print(f"ok - {name}", flush=True)
         except (AssertionError, OSError, subprocess.CalledProcessError) as error:
             print(f"not ok - {name}\n# seed {SEED}: {error!r}\n# {follower()}", flush=True)
+            traceback.print_exc()
             failed = True
             if test is nine_pods_start_and_reach_each_other:
                 break
