@@ -361,6 +361,9 @@ void vport_wake(struct sync *sync, struct core_vport *vport, int64_t at);
 struct core_vport *vport_take_due(struct sync *sync);
 void core_vport_describe(struct core_vport *vport, struct slice description);
 void vport_clear_flows(struct sync *sync, struct core_vport *vport);
+/* Whether the vport's fence has outlived its owner: that host is alive, but has published neither
+ * the vport nor its removal, and an earlier owner is back, as from a backup. */
+bool vport_fence_is_void(const struct sync *sync, const struct core_vport *vport);
 /* Ends the vport's move, successful or not. */
 void vport_move_end(struct core_vport *vport);
 /* Destination: gives up the vport after a failed move. */

@@ -640,6 +640,7 @@ static bool may_write_flows(struct sync *sync, struct core_vport *vport, uint32_
 	if (head->epoch < vport->fence) {
 		sync->counters.fenced++;
 		send_flow_ack(sync, vport, from, head, FLOWS_FENCED);
+		vport_wake(sync, vport, sync->now); /* the fence may be void */
 		return false;
 	}
 	switch (vport->role) {
@@ -838,7 +839,7 @@ static bool replica_is_useless(const struct sync *sync, const struct core_vport 
 
 	if (sync->now - vport->reading.heard_ms < REPLICA_KEPT_MS)
 		return false;
-	if (!owner || owner->epoch > vport->epoch)
+	if (!owner || owner->epoch > vport->epoch || vport_fence_is_void(sync, vport))
 		return true;
 	return members_alive(&sync->members, owner->origin->host) &&
 	       (vport->flows.count || !is_replica_host(sync, vport->id, owner->origin->host));

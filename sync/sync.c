@@ -376,19 +376,25 @@ size_t sync_lag(const struct sync *sync, struct uuid id, struct sync_lag *lag, s
 	return vport ? vport->nr_peers : 0;
 }
 
+#define VOID_FENCE_MS 10000 /* ample time for the entry of a live host to arrive */
+
 /* Whether a vport that this host no longer owns can be forgotten. Its highest epoch is kept to
  * fence off earlier owners, until the registry is sure to have it. */
 static bool vport_expired(struct sync *sync, struct core_vport *vport)
 {
 	const struct entry *owner = registry_owner(&sync->registry, vport->id);
+	bool is_void;
 
 	if (vport->role != VPORT_NONE && vport->role != VPORT_RELEASED)
 		return false;
+	is_void = vport_fence_is_void(sync, vport);
+	if (is_void)
+		vport->expires_ms = sooner_of(vport->expires_ms, sync->now + VOID_FENCE_MS);
 	if (sync->now < vport->expires_ms)
 		vport_wake(sync, vport, vport->expires_ms);
 	else if (vport->owes) /* the ledger must be written first */
 		return false;
-	else if (owner && owner->epoch < vport->fence)
+	else if (owner && owner->epoch < vport->fence && !is_void)
 		vport->expires_ms = sync->now + RELEASED_MS;
 	else
 		return true;

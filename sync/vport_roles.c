@@ -159,6 +159,15 @@ void core_vport_describe(struct core_vport *vport, struct slice description)
 	vport_text(description, VPORT_SHARE, vport->share);
 }
 
+bool vport_fence_is_void(const struct sync *sync, const struct core_vport *vport)
+{
+	const struct entry *owner = registry_owner(&sync->registry, vport->id);
+
+	return owner && owner->epoch < vport->fence && !vport->withdraw_ms &&
+	       registry_ended(&sync->registry, vport->id) < vport->fence &&
+	       members_alive(&sync->members, epoch_host(vport->fence));
+}
+
 void vport_move_end(struct core_vport *vport)
 {
 	for (size_t i = 0; i < vport->nr_peers; i++)

@@ -29,6 +29,7 @@ static struct host {
 	char address[2];
 	uint32_t starts;
 	bool restored;
+	struct ledger ledger; /* the only record on its disk, unless that has no role */
 } hosts[HOSTS + 1];
 static struct message *first, **last = &first;
 static struct work work;
@@ -134,6 +135,8 @@ static void start(uint32_t id)
 						    .replicas = 1,
 						    .replica_capacity = 2 * FLOWS},
 			      with_idle_callbacks(&host->env), now);
+	if (host->sync && host->ledger.role)
+		CHECK(sync_restore(host->sync, &host->ledger) == 0);
 	if (CHECK(host->sync) && !host->restored)
 		sync_start(host->sync);
 }
@@ -313,6 +316,41 @@ static void test_copies(void)
 		nr = copies();
 		run(200000);
 		CHECK(nr > (HOSTS - 1) * MANY && copies() == (HOSTS - 1) * MANY);
+	}
+}
+
+/* The vport has moved on to the last host, which has removed it. Long afterwards, a backup of the
+ * first host has brought it back with its old epoch. */
+static void test_outdated_fence(void)
+{
+	struct sync *owner = hosts[1].sync;
+	const struct core_vport *vport = NULL;
+	uint32_t replica = HOSTS;
+
+	for (uint32_t number = 0; replica == HOSTS; number++) {
+		vport = vport_find(owner, id_of(1, number));
+		replica = vport->peers[0].host;
+	}
+	TEST("a former owner refuses an earlier epoch as long as the later one's host is away")
+	{
+		hosts[replica].ledger = (struct ledger){.vport = vport->id,
+							.epoch = epoch_next(vport->epoch, 2, HOSTS),
+							.role = VPORT_RELEASED};
+		stop(HOSTS);
+		run(30000);
+		stop(replica);
+		start(replica);
+		hosts[replica].ledger = (struct ledger){};
+		run(2 * RELEASED_MS);
+		CHECK(peer_fault(owner, &vport->peers[0]) == COPY_STALLS);
+	}
+	TEST("it takes the copy soon after that host has returned without the vport")
+	{
+		start(HOSTS);
+		run(25000);
+		CHECK(vport->peers[0].host == replica);
+		CHECK(peer_fault(owner, &vport->peers[0]) == COPY_PROCEEDS);
+		CHECK(vport_find(hosts[replica].sync, vport->id)->reading.complete);
 	}
 }
 
@@ -569,6 +607,7 @@ int main(void)
 	}
 	test_sizes();
 	test_copies();
+	test_outdated_fence();
 	test_long_streams();
 	test_stuck_copy();
 	test_reports();
