@@ -881,12 +881,14 @@ static void test_late_answer(struct guest *guest)
 	}
 }
 
+/* The new owner's first flows make a released vport a replica, until the source removes it. */
 static bool source_has_released(const struct guest *guest)
 {
 	_cleanup_json_ json_t *status = ask(guest->source, "-j sync status");
 	const json_t *vport = find_guest(json_object_get(status, "vports"), "vport", guest);
+	const char *role = json_text_or(vport, "role", "");
 
-	return !vport || streq(json_text_or(vport, "role", ""), "released");
+	return !vport || streq(role, "released") || streq(role, "replica");
 }
 
 /* The cut comes before the destination's next round of gossip. */
