@@ -53,6 +53,7 @@ class Browser:
         os.close(theirs)
         os.close(answers)
         self.rest, self.number, self.session = b"", 0, None
+        self.committed = set()  # the loaders of the documents so far
         targets = self.call("Target.getTargets")["targetInfos"]
         page = next(target["targetId"] for target in targets if target["type"] == "page")
         self.session = self.call("Target.attachToTarget", targetId=page, flatten=True)["sessionId"]
@@ -72,6 +73,8 @@ class Browser:
     def hear(self, event, params):
         if event == "Page.javascriptDialogOpening":
             self.send("Page.handleJavaScriptDialog", accept=True)
+        elif event == "Page.frameNavigated":
+            self.committed.add(params["frame"]["loaderId"])
         elif event == "Runtime.exceptionThrown":
             self.errors.append(params["exceptionDetails"].get("exception", {}).get("description"))
         elif event == "Log.entryAdded" and params["entry"]["source"] == "security":
@@ -81,27 +84,44 @@ class Browser:
             if not params["request"]["url"].startswith((self.origin, "data:")):
                 self.errors.append(params["request"]["url"])
 
+    def receive(self):
+        """Returns the next answer or event, or None if the browser stays silent."""
+        while b"\0" not in self.rest:
+            if not select.select([self.inn], [], [], SILENCE)[0]:
+                return None
+            more = os.read(self.inn, 1 << 20)
+            if not more:
+                sys.exit("the browser has ended")
+            self.rest += more
+        text, self.rest = self.rest.split(b"\0", 1)
+        message = json.loads(text)
+        self.hear(message.get("method"), message.get("params"))
+        return message
+
     def call(self, method, **params):
         number = self.send(method, **params)
         while True:
-            while b"\0" not in self.rest:
-                if not select.select([self.inn], [], [], SILENCE)[0]:
-                    if method == "Runtime.evaluate":  # until() asks again
-                        return {"result": {}}
-                    sys.exit(f"{method}: the browser does not answer")
-                more = os.read(self.inn, 1 << 20)
-                if not more:
-                    sys.exit("the browser has ended")
-                self.rest += more
-            text, self.rest = self.rest.split(b"\0", 1)
-            answer = json.loads(text)
-            self.hear(answer.get("method"), answer.get("params"))
+            answer = self.receive()
+            if answer is None and method == "Runtime.evaluate":  # until() asks again
+                return {"result": {}}
+            if answer is None:
+                sys.exit(f"{method}: the browser does not answer")
             if answer.get("id") == number:
                 if "error" in answer and method == "Runtime.evaluate":  # the page has gone
                     return {"result": {}}
                 if "error" in answer:
                     sys.exit(f"{method}: {answer['error']}")
                 return answer["result"]
+
+    def navigate(self, url):
+        """Chromium answers before it has committed the new document, and loses a navigation that
+        begins in between. A jump within the document has no loader."""
+        result = self.call("Page.navigate", url=url)
+        if "loaderId" not in result or result.get("errorText"):
+            return
+        while result["loaderId"] not in self.committed:
+            if self.receive() is None:
+                sys.exit(f"the browser does not show {url}")
 
     def until(self, expression):
         end = time.monotonic() + int(os.environ.get("DFW_BROWSER_WAIT", 200))
@@ -132,7 +152,7 @@ class Browser:
     def obey(self, word, rest):
         if word == "open":
             self.origin = "/".join(rest.split("/")[:3])
-            self.call("Page.navigate", url=rest)
+            self.navigate(rest)
         elif word == "until":
             return self.until(rest)
         elif word == "load":
