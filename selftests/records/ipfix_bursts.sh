@@ -71,9 +71,11 @@ must "the exporter goes on with a new dfwd" without_rounds
 kill_all() { exchange && saying ctl flow kill --vport vm1; }
 killed() { while_stopped kill_all && adds_up; }
 it "the records of flows that are killed together all arrive" killed
+# `flow list` hides a flow before the sweep removes it, and a longer timeout would bring it back.
+is_swept() { (($(ctl -j vport show vm1 | jq .flows) == 0)); }
 expire() {
     exchange && apply <<<'profile default { timeout udp-new 1s, timeout udp-replied 1s }
-default allow' && until_true 60 says_no udp ctl flow list -n && apply_open
+default allow' && until_true 60 is_swept && apply_open
 }
 expired() { while_stopped expire && adds_up && says_no records-lost ctl doctor; }
 it "so do those of flows that expire together" expired
