@@ -77,9 +77,11 @@ CPPFLAGS += -Iinclude -I. -I$(B) -D_GNU_SOURCE -DDFW_VERSION='"$(VERSION)"'
 DEBUG_INFO ?= -g
 CFLAGS ?= -O2 $(DEBUG_INFO)
 LDFLAGS ?= -Wl,-z,relro -Wl,-z,now
-# Not for builds with sanitizers, which cannot see through fortified calls.
-FORTIFY := -U_FORTIFY_SOURCE -D_FORTIFY_SOURCE=2
-CFLAGS += -std=gnu23 -fstack-protector-strong -Wshadow $(WARNINGS) -MMD -MP
+# It needs optimisation, and sanitizers cannot see through the calls that it fortifies.
+HARDENING := -fhardened
+# Padding is zeroed since structs are hashed, sent, and used as the keys of maps.
+CFLAGS += -std=gnu23 -fstrict-flex-arrays=3 -fzero-init-padding-bits=all
+CFLAGS += -Wshadow $(WARNINGS) -MMD -MP
 # The architecture, as libbpf's headers name it.
 MACHINE = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
 BPF_ARCH = $(patsubst aarch64,arm64,$(patsubst x86_64,x86,$(MACHINE)))
@@ -189,7 +191,7 @@ endef
 $(B)/obj/compiler-checked:
 	$(Q)CC='$(CC)' tools/gcc.sh && mkdir -p $(@D) && touch $@
 $(B)/obj/%.o: %.c | $(B)/obj/compiler-checked
-	$(call compile,CC,$(CC) $(CPPFLAGS) $(FORTIFY) $(CFLAGS))
+	$(call compile,CC,$(CC) $(CPPFLAGS) $(HARDENING) $(CFLAGS))
 $(B)/%.bpf.o: %.bpf.c
 	$(call compile,BPF,$(CLANG) $(BPF_CFLAGS))
 $(B)/bpf/%.skel.h: $(B)/bpf/%.bpf.o

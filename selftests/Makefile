@@ -91,7 +91,7 @@ UNOPTIMISED := $(filter-out $(call source_of,$(OPTIMISED_TESTS)),$(TEST_SOURCES)
 COMPILE_FAST := -O0 $(if $(IS_GCC),--param=asan-instrumentation-with-call-threshold=0)
 $(call san,$(UNOPTIMISED)): private SANITIZE += $(COMPILE_FAST)
 $(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
-$(call obj,$(UNOPTIMISED)): private FORTIFY := -U_FORTIFY_SOURCE
+$(call obj,$(UNOPTIMISED)): private HARDENING :=
 # The same holds for the code in which tests with sanitizers spend little time.
 SELDOM_RUN := $(call sources,ops libdfw/control libdfw/store common/system \
 	ctl export follow import loader/serve loader/state policy/edit server sync/daemon \
@@ -124,7 +124,7 @@ $(WORLD_PROGRAMS): $(S)/world/%.o: selftests/support/world/statics.ld $(B)/obj/s
 		$(REPLACEABLE:%=-W %) --rename-section statics=$*_statics $@
 $(call obj,$(WORLD) $(KERNEL) $(call source_of,$(DFWD_TESTS))): \
 	private CPPFLAGS += -DPER_PROCESS=thread_local
-$(call obj,$(WORLD) $(KERNEL)): FORTIFY := -U_FORTIFY_SOURCE
+$(call obj,$(WORLD) $(KERNEL)): HARDENING :=
 # A copy of the daemons for each host saves a test of a cluster a tenth of its time.
 WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(S)/world/$(copy)_%.o,dfwd dfwsyncd))
 $(filter %_dfwd.o,$(WORLD_COPIES)): $(S)/world/dfwd.o
@@ -230,7 +230,7 @@ endif
 DEMO := $(B)/demo
 demo: ## show the main job on real packets, then open the console (in QEMU without root)
 	@mkdir -p $(DEMO)
-	@CFLAGS=-O0 tools/progress.sh "Building dfw" $(DEMO)/log $(MAKE) B=$(DEMO) FORTIFY= \
+	@CFLAGS=-O0 tools/progress.sh "Building dfw" $(DEMO)/log $(MAKE) B=$(DEMO) HARDENING= \
 		$(addprefix $(DEMO)/,console/index.html dfwd dfwsyncd dfwctl dfw-api)
 	@DFW_BUILD=$(abspath $(DEMO)) selftests/support/demo/demo.sh
 
@@ -280,7 +280,7 @@ fuzzers: $(SEARCHERS)
 .PHONY: coverage
 coverage: ## the branches that `make test` takes (T as above; ARGS=follow/ lists the missed lines)
 	@[ ! -d $(B)/coverage ] || find $(B)/coverage -name '*.gcda' -delete
-	+@CFLAGS=-O0 $(MAKE) --no-print-directory B=$(B)/coverage SANITIZE= FORTIFY= WERROR= \
+	+@CFLAGS=-O0 $(MAKE) --no-print-directory B=$(B)/coverage SANITIZE= HARDENING= WERROR= \
 		COVERAGE='--coverage -fdata-sections' test
 	@tools/coverage.py $(B)/coverage $(ARGS)
 # The simulated kernel interprets the datapath, which is too slow with counters and no optimisation.
