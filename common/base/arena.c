@@ -4,6 +4,7 @@
 #include <malloc.h>
 #include <setjmp.h>
 #include <stdalign.h>
+#include <stdckdint.h>
 #include <stdint.h>
 #include <stdio.h>
 #include <stdio_ext.h>
@@ -159,6 +160,15 @@ void *arena_alloc(struct arena *arena, size_t bytes)
 	block->used += bytes;
 	ASAN_UNPOISON_MEMORY_REGION(memory, wanted);
 	return memory;
+}
+
+void *arena_alloc_array(struct arena *arena, size_t nr, size_t item_bytes)
+{
+	size_t bytes;
+
+	if (ckd_mul(&bytes, nr, item_bytes))
+		out_of_memory();
+	return arena_alloc(arena, bytes);
 }
 
 void *arena_copy(struct arena *arena, const void *data, size_t bytes)

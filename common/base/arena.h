@@ -36,7 +36,10 @@ void arena_on_free(struct arena *arena, void (*release)(void *object), void *obj
 
 /* Returns zeroed memory that is aligned for any type. */
 void *arena_alloc(struct arena *arena, size_t bytes) __attribute__((returns_nonnull));
-#define arena_new(arena, type, nr) ((type *)arena_alloc((arena), (nr) * sizeof(type)))
+/* Likewise for an array. A size that overflows counts as a lack of memory. */
+void *arena_alloc_array(struct arena *arena, size_t nr, size_t item_bytes)
+	__attribute__((returns_nonnull));
+#define arena_new(arena, type, nr) ((type *)arena_alloc_array((arena), (nr), sizeof(type)))
 /* Returns a NUL-terminated copy of the bytes. */
 void *arena_copy(struct arena *arena, const void *data, size_t bytes);
 char *arena_strdup(struct arena *arena, const char *text);
