@@ -233,25 +233,25 @@ static void print_man_checks(void)
 		print_tagged(".B", check_infos[i].name, check_infos[i].help);
 }
 
-static void print_problem_names(const char *heading, bool errors)
+static void print_problems(const char *heading, bool errors)
 {
-	const char *separator = "";
+	_cleanup_arena_ struct arena arena = {};
 
 	printf(".SS %s\n", heading);
 	for (size_t i = 0; i < NR_PROBLEMS; i++) {
-		if (problem_kinds[i].is_error != errors)
+		const struct problem_kind *kind = &problem_kinds[i];
+
+		if (kind->is_error != errors)
 			continue;
-		fputs(separator, stdout);
-		print_man_text(problem_kinds[i].name);
-		separator = ",\n";
+		print_tagged(".B", kind->name, kind->meaning);
+		print_man_line(arena_printf(&arena, "Remedy: %s.", kind->advice));
 	}
-	puts(".");
 }
 
 static void print_man_problems(void)
 {
-	print_problem_names("Errors", true);
-	print_problem_names("Warnings", false);
+	print_problems("Errors", true);
+	print_problems("Warnings", false);
 }
 
 static void print_open_vports(void)

@@ -27,7 +27,8 @@
 #define CATCH_UP_POLL_MS   100
 #define REPORTED_MAX	   100 /* maximum number of problems of one kind reported to another host */
 
-#define PROBLEM_KIND(id, ...) [PROBLEM_##id] = {__VA_ARGS__},
+#define PROBLEM_KIND(id, name, is_error, meaning, advice) \
+	[PROBLEM_##id] = {name, is_error, meaning, advice},
 const struct problem_kind problem_kinds[NR_PROBLEMS] = {PROBLEMS(PROBLEM_KIND)};
 
 void add_problem(struct findings at, enum problem problem, const char *format, ...)
