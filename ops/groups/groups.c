@@ -21,6 +21,7 @@
 #include "ops/policy/revisions.h"
 #include "ops/rpc/instance.h"
 #include "ops/rpc/operation.h"
+#include "policy/identity_tags.h"
 #include "policy/language/model.h"
 #include "common/base/util.h"
 
@@ -359,7 +360,8 @@ static int keep_vport(struct group_reading *reading, struct vport_cursor *cursor
 	if (stored)
 		*outcome = *stored;
 	else
-		outcome->ambiguous = cursor->liveness < LIVENESS_NO_DEVICE;
+		outcome->ambiguous = cursor->liveness < LIVENESS_NO_DEVICE ||
+				     tags_get(spec->tags, spec->nr_tags, DOUBT_TAG);
 	return r;
 }
 

@@ -5,6 +5,7 @@
 #include "common/base/hash.h"
 #include "policy/analyse/lookup.h"
 #include "policy/compile/compile.h"
+#include "policy/identity_tags.h"
 
 /* A prefix, and what has it: a list of operands, a group at run time, or vports. */
 struct named_prefix {
@@ -144,6 +145,7 @@ static void classify_vports(struct class_search *search, const struct vport_orig
 					   class.learns,
 					   compiled ? compiled->profile.flags : UINT64_MAX,
 					   vport->ambiguous,
+					   vport_doubt(vport) != NULL,
 					   vport_is_machine(vport),
 					   vport->only_learned,
 					   vport->learns_by_default,

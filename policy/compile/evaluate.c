@@ -7,6 +7,7 @@
 
 #include "common/base/addr.h"
 #include "policy/compile/comparison.h"
+#include "policy/compile/doubt.h"
 #include "policy/compile/evaluate.h"
 #include "common/base/util.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -36,6 +37,7 @@ struct subject {
 struct subjects {
 	struct subject vport, local, remote;
 	struct cached_group *cache;
+	bool is_doubtful; /* the vport has DOUBT_TAG */
 };
 
 static void subjects_free(struct subjects *subjects)
@@ -56,6 +58,7 @@ static void subjects_init(struct subjects *subjects, struct evaluator *evaluator
 		.remote = {evaluator, remote->address, remote->vport, ambiguous,
 			   .groups = cache + 2 * nr},
 		.cache = cache,
+		.is_doubtful = local->vport && vport_doubt(local->vport),
 	};
 }
 
@@ -240,6 +243,9 @@ static bool local_end_matches(const struct subjects *subjects, const struct rule
 {
 	const struct operand_list *local = direction == DFW_IN ? &rule->to : &rule->from;
 
+	if (subjects->is_doubtful &&
+	    rule_gives_right(subjects->vport.evaluator->policy, rule, direction))
+		return false;
 	return evaluate_operands(&subjects->vport, &rule->tier->applied_to, false) &&
 	       evaluate_operands(&subjects->vport, &rule->applied_to, false) &&
 	       evaluate_operands(&subjects->local, local, false);

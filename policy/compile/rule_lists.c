@@ -3,6 +3,7 @@
  * share one, and each list becomes a rule set. */
 #include <string.h>
 
+#include "policy/compile/doubt.h"
 #include "policy/compile/peer_sets.h"
 #include "policy/compile/required_tags.h"
 #include "common/base/util.h"
@@ -68,6 +69,7 @@ struct lists_builder {
 	bool *seen; /* marks the groups that note_telling() has visited; NULL after the compile */
 	uint64_t *here;	     /* the bitmap of the vports that get lists */
 	uint32_t *positions; /* the index of each of these among them */
+	uint64_t *doubtful;  /* those of them with DOUBT_TAG */
 	uint64_t *selected;
 };
 
@@ -108,6 +110,9 @@ static void add_entries(struct lists_builder *builder, size_t index, const struc
 		bool excluded = !mixed && bitmap_test(builder->local.out, vport);
 		bool has_addresses = vport_has_foreign_addresses(&compiler->vports[vport]);
 
+		if (bitmap_test(builder->doubtful, vport) &&
+		    rule_gives_right(compiler->policy, rule, direction))
+			continue;
 		/* An address that a rule names may be local on any vport: it may be multicast, or
 		 * behind a router. If a vport has no addresses, every local address counts as its
 		 * own. */
@@ -198,6 +203,7 @@ struct set_list *compile_list_entries(struct compiler *compiler,
 		.seen = seen,
 		.here = arena_alloc(&compiler->scratch, bytes),
 		.positions = arena_new(&compiler->scratch, uint32_t, compiler->nr_vports),
+		.doubtful = arena_alloc(&compiler->scratch, bytes),
 		.selected = arena_alloc(&compiler->scratch, bytes),
 	};
 	const struct tier *tier = NULL;
@@ -206,6 +212,8 @@ struct set_list *compile_list_entries(struct compiler *compiler,
 	for (uint32_t i = 0; i < nr; i++) {
 		bitmap_set(builder.here, vports[i].vport);
 		builder.positions[vports[i].vport] = i;
+		if (vport_doubt(&compiler->vports[vports[i].vport]))
+			bitmap_set(builder.doubtful, vports[i].vport);
 	}
 	among = required_tags_among(compiler, builder.here);
 	for (size_t i = 0; i < compiler->nr_rules; i++) {

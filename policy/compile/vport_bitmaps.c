@@ -6,6 +6,7 @@
 #include "policy/tag_values.h"
 #include "common/base/util.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 
 #define MATCH_STEPS 32 /* the fixed cost of matching a pattern, in steps of the compiler */
@@ -148,18 +149,39 @@ static const struct vport_indices *find_tag_nocase(struct vport_bitmaps *vports,
 	return hash_table_find_name(&vports->by_lower_tag, arena_lower(vports->arena, text));
 }
 
+/* A vport's name has '_' where that of its VM has a dot. */
+static char *spell_as_vport(char *name)
+{
+	for (char *dot = name; (dot = strchr(dot, '.'));)
+		*dot = '_';
+	return name;
+}
+
+static void index_original(struct vport_bitmaps *vports, const char *name, size_t vport)
+{
+	struct arena *arena = vports->arena;
+
+	index_in(arena, &vports->by_lower_vm, arena_lower(arena, name), vport);
+	if (strchr(name, '.'))
+		index_in(arena, &vports->by_lower_vm, spell_as_vport(arena_lower(arena, name)),
+			 vport);
+}
+
 /* Returns the NICs of the VMs with this name in any case, or NULL. */
 static const struct vport_indices *find_vm_nocase(struct vport_bitmaps *vports, const char *name)
 {
 	for (size_t i = 0; !vports->has_lower_vms && i < vports->nr; i++) {
 		char *lower = arena_lower(vports->arena, vport_vm_name(&vports->items[i]));
 		const char *machine = vport_machine_name(&vports->items[i]);
+		const char *original = vport_original_name(&vports->items[i]);
 
 		*strchrnul(lower, POLICY_ALIAS) = '\0';
 		index_in(vports->arena, &vports->by_lower_vm, lower, i);
 		if (machine && strcasecmp(machine, lower) != 0)
 			index_in(vports->arena, &vports->by_lower_vm,
 				 arena_lower(vports->arena, machine), i);
+		if (original)
+			index_original(vports, original, i);
 	}
 	vports->has_lower_vms = true;
 	return hash_table_find_name(&vports->by_lower_vm, arena_lower(vports->arena, name));
@@ -212,8 +234,23 @@ static bool former_name_matches(const char *pattern, const struct policy_vport *
 	return machine && pattern_matches(pattern, machine, nocase, meter);
 }
 
+/* A copy answers to the name of its original's vport for the same NIC, such as "web1:2". */
+static bool original_vport_matches(const char *pattern, const struct policy_vport *vport,
+				   struct meter *meter)
+{
+	const char *original = vport_original_name(vport), *nic = strchrnul(vport->name, ':');
+	char name[DFW_VPORT_NAME_LEN];
+
+	if (!original)
+		return false;
+	snprintf(name, sizeof(name), "%s%.*s", original, (int)strspn(nic, ":0123456789"), nic);
+	return pattern_matches(pattern, spell_as_vport(name), false, meter);
+}
+
 static bool name_matches(const char *pattern, const struct policy_vport *vport, struct meter *meter)
 {
+	if (original_vport_matches(pattern, vport, meter))
+		return true;
 	if (vport_is_machine(vport) == name_is_machine(pattern))
 		return plain_name_matches(pattern, vport->name, false, meter);
 	return name_is_machine(pattern) &&
@@ -224,6 +261,10 @@ static bool name_matches(const char *pattern, const struct policy_vport *vport, 
 static bool vm_matches(const struct operand *operand, const struct policy_vport *vport,
 		       struct meter *meter)
 {
+	const char *original = vport_original_name(vport);
+
+	if (original && pattern_matches(operand->pattern, original, operand->nocase, meter))
+		return true;
 	if (plain_name_matches(operand->pattern, vport_vm_name(vport), operand->nocase, meter))
 		return !tags_get(vport->tags, vport->nr_tags, POLICY_HOST);
 	return former_name_matches(operand->pattern, vport, operand->nocase, meter);
@@ -305,6 +346,19 @@ static bool may_have_moved(const struct vport_bitmaps *vports, const char *name)
 	return name_is_machine(name) && hash_table_find_name(&vports->by_tag, MACHINE_TAG);
 }
 
+/* Adds the vports that are copies of the one with this name. */
+static void add_copies(struct vport_bitmaps *vports, const char *name, uint64_t *bits)
+{
+	const struct vport_indices *nics;
+
+	if (!hash_table_find_name(&vports->by_tag, ORIGINAL_TAG))
+		return;
+	nics = find_vm_nocase(vports, arena_copy(vports->arena, name, strcspn(name, ":")));
+	for (size_t i = 0; nics && i < nics->nr; i++)
+		if (original_vport_matches(name, &vports->items[nics->items[i]], NULL))
+			bitmap_set(bits, nics->items[i]);
+}
+
 static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *pattern,
 				      const uint64_t *own)
 {
@@ -316,6 +370,7 @@ static const uint64_t *vports_of_name(struct vport_bitmaps *vports, const char *
 
 		if (vport)
 			bitmap_set(bits, (size_t)(vport - vports->items));
+		add_copies(vports, pattern, bits);
 		return bits;
 	}
 	if (!own)

@@ -10,7 +10,10 @@
 #include "common/base/dict.h"
 #include "libdfw/model/policy/inventory.h"
 #include "common/base/json.h"
+#include "libdfw/model/vports/unannounced.h"
 #include "policy/compile/tables_codec.h"
+#include "policy/identity_tags.h"
+#include "policy/language/model.h"
 
 #define MAX_UNPACKED_BYTES (1UL << 30)
 
@@ -257,6 +260,23 @@ static void add_all_as_ambiguous(struct listing *listing)
 	};
 }
 
+/* A doubtful VM may also be a stranger. Its borrowed tags must not exempt it from a denial. */
+static bool doubt_closes(const struct policy *policy, const struct policy_vport *vport)
+{
+	struct policy_tag tags[SPEC_TAGS];
+	struct policy_vport stranger = *vport;
+
+	if (streq(vport_doubt(vport), DOUBT_CLOSED))
+		return true;
+	stranger.tags = tags;
+	stranger.nr_tags = 0;
+	for (size_t i = 0; i < MIN(vport->nr_tags, SPEC_TAGS); i++)
+		if (begins_with(vport->tags[i].key, OWN_PREFIX) &&
+		    !streq(vport->tags[i].key, ORIGINAL_TAG))
+			tags[stranger.nr_tags++] = vport->tags[i];
+	return guest_escapes_denial(policy, &stranger, vport);
+}
+
 /* Resolves the conflicts in a list of candidates. All addresses of a vport are ambiguous if its
  * liveness is below `least`, which thus decides whether stopped VMs keep theirs. */
 static int resolve_listing(struct listing *listing, const struct policy *policy,
@@ -290,6 +310,11 @@ static int resolve_listing(struct listing *listing, const struct policy *policy,
 		listing->candidates[i].vport = &listing->vports[i];
 		candidate_check_grant(&listing->candidates[i], policy);
 		listing->vports[i].ambiguous = listing->candidates[i].liveness < least;
+		if (!vport_doubt(&listing->vports[i]))
+			continue;
+		listing->vports[i].ambiguous = true;
+		if (!listing->candidates[i].remote)
+			listing->candidates[i].blocked = doubt_closes(policy, &listing->vports[i]);
 	}
 	r = claims_resolve(policy, listing->candidates, listing->nr, ambiguous, &nr_ambiguous);
 	for (size_t i = 0; i < listing->nr; i++)

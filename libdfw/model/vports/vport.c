@@ -5,6 +5,7 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/vport_parts.h"
+#include "policy/identity_tags.h"
 
 void spec_free(struct vport_spec *spec)
 {
@@ -84,7 +85,8 @@ struct policy_vport vport_of_spec(const struct vport_spec *spec)
 		.here = true,
 		.only_learned = spec->nr_addresses == spec->nr_learned && spec->nr_prefixes == 0,
 		.learns_by_default = spec_learns_by_default(spec),
-		.ambiguous = spec->vm_stopped || spec->no_carrier,
+		.ambiguous = spec->vm_stopped || spec->no_carrier ||
+			     tags_get(spec->tags, spec->nr_tags, DOUBT_TAG),
 		.networks = spec->networks,
 		.nr_networks = spec->nr_networks,
 		.spaces = spec->spaces,

@@ -2,6 +2,7 @@
 /* Combines a vport's spec with its profile. */
 #include "policy/language/model.h"
 #include "libdfw/model/vports/vport_parts.h"
+#include "policy/identity_tags.h"
 
 bool spec_monitors(const struct vport_spec *spec, const struct dfw_profile *profile)
 {
@@ -14,14 +15,17 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 		       struct dfw_vport_config *config)
 {
 	const bool monitors = spec_monitors(spec, profile);
+	const bool is_closed = spec_is_quarantined(spec) ||
+			       streq(tags_get(spec->tags, spec->nr_tags, DOUBT_TAG), DOUBT_CLOSED);
 
 	config->profile = *profile;
 	config->confirm_until_s = spec->host.confirm_until_s;
 	config->flags &= ~(uint32_t)DFW_VPORT_MONITOR;
-	if (monitors && !spec_is_quarantined(spec))
+	/* A rule keeps a rehearsal from production. */
+	if (monitors && !is_closed && !tags_get(spec->tags, spec->nr_tags, REHEARSAL_TAG))
 		config->flags |= DFW_VPORT_MONITOR;
 	/* ARP and ND pass a quarantine, so they must not draw other machines' traffic into it. */
-	if (spec_is_quarantined(spec))
+	if (is_closed)
 		config->profile.flags |= DFW_PROFILE_GUARD_ADDRESS;
 	if (!spec_is_host(spec))
 		return;
