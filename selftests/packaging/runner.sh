@@ -8,7 +8,7 @@ RUN=(env "DFW_BUILD=$TREE/build" "MARKS=$TMP/marks" "$TREE/selftests/run")
 
 new_tree() {
     rm -rf "$TREE" "$TMP/marks" && mkdir -p "$TREE"/{selftests/things,tools} "$TMP/marks" &&
-        cp "$HERE/run" "$TREE/selftests" && add good check - 'echo "ok - good"'
+        cp "$HERE"/{run,inputs.py} "$TREE/selftests" && add good check - 'echo "ok - good"'
 }
 # add NAME TIER NEEDS SCRIPT: a test that also counts its runs
 add() {
@@ -36,7 +36,35 @@ fails_once() {
     new_tree && add once check network "$FAILS_ONCE" && ends "1 1 0" -j 2 && ran once 1
 }
 it "a test that fails once fails the run, and is not repeated" fails_once
-it "a run that has ended is not resumed" ends "2 0 0" -j 2
+again() { ends "2 0 0" -j 2 && ran once 2 && ran good 1; }
+it "the next run repeats it, but not the test that has passed" again
+named() { ends "1 0 0" good && ran good 2; }
+it "...unless that is named" named
+
+# reruns FILE [NAME]..: a change of that file of the tree reruns just these tests
+reruns() {
+    mkdir -p "$(dirname "$TREE/$1")" && echo >>"$TREE/$1" && rm -f "$TMP"/marks/* &&
+        ends "4 0 0" || return 1
+    [[ $(cd "$TMP/marks" && shopt -s nullglob && echo *) == "${*:2}" ]] ||
+        because "after a change of $1, these have run: $(ls -m "$TMP/marks")"
+}
+inputs() {
+    new_tree && add page check - ': docs/one.md # reads it
+        # not docs/two.md' && add helped check - ': "$HERE/support/helper.sh"' &&
+        add whole check - ': tar c "$ROOT" .' && mkdir "$TREE/selftests/support" &&
+        echo ': "$HERE/data/answers/$name"' >"$TREE/selftests/support/helper.sh" &&
+        ends "4 0 0" && reruns docs/one.md page whole && reruns docs/two.md whole &&
+        reruns selftests/things/good.sh good whole &&
+        reruns selftests/support/helper.sh helped whole &&
+        reruns selftests/data/answers/new helped whole && reruns build/dfwd good helped page whole
+}
+it "a change of a page, a script, data or a program reruns the tests that read it" inputs
+fresh() {
+    new_tree && add lacking check - 'echo "no VLANs"; exit 77' &&
+        add drawn check '- {seed}' true && ends "2 0 1" && ends "2 0 1" && ran lacking 2 &&
+        ran drawn 2 && ran good 1
+}
+it "a test that skips, or takes a new seed, runs each time" fresh
 
 quiet_failures() {
     new_tree && add status check - 'echo "ok - so far"; exit 3' &&
@@ -92,10 +120,12 @@ resumes() { interrupted && ends "3 1 0" && ran good 1 && ran once 1 && ran waits
 it "an interrupted run cleans up and resumes, with its failures" resumes
 keeps() { interrupted 'echo "not ok - early"' && ends "2 2 0" && ran waits 1; }
 it "...also with those of a test that had not ended" keeps
-changed() { interrupted && echo >>"$TREE/selftests/things/last.sh" && ends "4 0 0" && ran good 2; }
-it "...but not after a change of the tree" changed
-edited() { new_tree && add edits long - 'touch new.c' && ends "2 1 0" --tier long; }
-it "a release fails if the tree changes meanwhile" edited
+changed() { interrupted && echo >>"$TREE/selftests/things/once.sh" && ends "4 0 0" && ran good 1; }
+it "...but not after a change of the test" changed
+edited() {
+    new_tree && add edits long - 'mkdir docs; touch docs/new.md' && ends "2 1 0" --tier long
+}
+it "a release fails if a test's files change meanwhile" edited
 
 shards() {
     new_tree && add two check - true && add three check - true && ends "2 0 0" --shard 1/2 &&
