@@ -322,8 +322,7 @@ static bool walk_match(struct chain_walk *walk, struct chain_frame *frame, size_
 	own.barred = 0;
 	if (!match_both(firewall, under, &own, &match))
 		return false;
-	pieces.items = arena_copy(&firewall->arena, &match, sizeof(match));
-	pieces.nr = pieces.capacity = 1;
+	*list_push(&firewall->arena, &pieces) = match;
 	/* A plain RETURN need not exclude the packets that have already returned. */
 	if (rule->verdict != VERDICT_RETURN || has_limit(rule) || own.only)
 		cut_returned(walk, frame, &pieces);

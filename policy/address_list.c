@@ -335,10 +335,11 @@ struct address_list address_list_copy(const struct address_list *list)
 	const size_t bytes = list->now.nr * sizeof(*list->now.items);
 	struct address_list copy = {.now = list->now};
 
-	copy.now.capacity = list->now.nr;
-	copy.now.items = NULL;
-	if (bytes)
-		copy.now.items = memcpy(must_have(malloc(bytes)), list->now.items, bytes);
+	list_set_storage(&copy.now, nullptr, 0);
+	if (bytes) {
+		list_set_storage(&copy.now, must_have(malloc(bytes)), list->now.nr);
+		memcpy(copy.now.items, list->now.items, bytes);
+	}
 	for (size_t i = 0; i < list->nr_classes; i++)
 		insert_class(&copy, copy_class(list->classes[i]));
 	return copy;

@@ -77,7 +77,8 @@ static void list_policies(struct ancestry *ancestry, const struct entry_list *ac
 	struct arena *arena = &ancestry->arena;
 
 	/* Allocate the whole list now: `by_object` points into it, so it must never move. */
-	ancestry->policies.items = arena_new(arena, struct logged_policy, activations->nr);
+	list_set_storage(&ancestry->policies,
+			 arena_new(arena, struct logged_policy, activations->nr), activations->nr);
 	list_for_each (entry, activations) {
 		struct logged_policy *policy = &ancestry->policies.items[ancestry->policies.nr];
 		const struct digest *object = &(*entry)->policy.generation.object;

@@ -37,7 +37,7 @@ add deb debhelper
 add repo apt-utils gpg gpg-agent
 add image busybox-static ca-certificates curl jq netbase nftables tini tzdata
 add site mandoc mkdocs
-add lint clang-format-19 clang-tidy-19 lintian mandoc shellcheck sparse
+add lint clang-format-19 clang-tidy-19 clang-tools-19 lintian mandoc shellcheck sparse
 
 add demo curl iproute2 iputils-ping jq netbase netcat-openbsd nftables procps python3 util-linux
 add demo dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools # the shop
@@ -51,7 +51,7 @@ add check gnutls-bin openssl sqlite3 strace
 add check dnsmasq-base keepalived python3-pyftpdlib sip-tester # DNS, VRRP, FTP and SIP
 add check libfixbuf-tools nfdump pmacct # collectors
 add check debian-archive-keyring mmdebstrap systemd-container # bare machines
-add check mandoc
+add check clang-tools-19 mandoc
 
 add test "${PACKAGES[check]}" "${PACKAGES[guest]}"
 add test e2fsprogs time tmux valgrind xdp-tools

@@ -2,11 +2,9 @@
 # SPDX-License-Identifier: GPL-2.0
 #
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
-# with 1 if any fails. Without an argument it runs all: format columns prose plain layers tidy
-# sparse shell man packages first-line leftovers faults table inventory codecs console python
-# typescript.
+# with 1 if any fails. Without an argument it runs all.
 #
-# lint.sh --list prints those names. Two options may come before the checks:
+# lint.sh --list prints their names. Two options may come before the checks:
 #   --built   runs no make, so the programs, the packages and Biome must be there.
 #   --quick   shellcheck does not read the files that a script sources, which is nine tenths of its
 #             work; four of its warnings need them. clang-tidy leaves out the unit tests.
@@ -17,7 +15,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.." || exit 1
 export LC_ALL=C
 
 CHECKS=(format columns prose plain layers tidy sparse shell man packages first-line leftovers
-    faults table inventory codecs console python typescript)
+    faults table inventory codecs lists console python typescript)
 JOBS=$(nproc)
 BUILD=build
 SHELLCHECK=(-n 8 shellcheck -x)
@@ -196,6 +194,16 @@ check_codecs() {
     tools/codecs.py
 }
 
+# Whatever sets the items of a LIST_OF() sets its capacity too, see common/base/arena.h.
+check_lists() {
+    local files found
+    mapfile -t files < <(named '*.c' | grep -v '\.bpf\.c$' |
+        xargs grep -lE '(\.|->)items( [-+]?=( |$)|\+\+)|(&[^ ]*|codec_.*)(\.|->)items[,)]')
+    found=$(clang-query-19 -f tools/lists.query "${files[@]}" -- -w -std=gnu23 -DDFW_HOST \
+        "${INCLUDES[@]}" "${DEFINES[@]}" 2>&1 | grep -v '] Processing file ')
+    [[ $found == $'0 matches.\n0 matches.' ]] || { echo "$found"; return 1; }
+}
+
 # Biome checks the console's format and lints it. The lock file must work with any registry.
 check_console() {
     local biome=$PWD/$BUILD/npm/lint/node_modules/.bin/biome
@@ -270,7 +278,7 @@ for check in "${@:-${CHECKS[@]}}"; do
     }
 done
 # These checks need generated headers, objects or programs.
-if [[ ${*:-${CHECKS[*]}} =~ layers|tidy|sparse|man|packages ]]; then
+if [[ ${*:-${CHECKS[*]}} =~ layers|tidy|lists|sparse|man|packages ]]; then
     make -s all >/dev/null || exit 1
 fi
 

@@ -62,14 +62,37 @@ FILE *memory_stream_open(struct memory_stream *stream);
 /* Frees the stream, and returns a copy of its text. */
 char *memory_stream_close(struct memory_stream *stream, struct arena *arena);
 
-/* A growable array; a zeroed one is empty. The list_*() macros accept any structure with these
- * three members. */
-#define LIST_OF(type)            \
-	struct {                 \
-		type *items;     \
-		size_t nr;       \
-		size_t capacity; \
+/* clang 19 takes this attribute only on arrays. */
+#ifdef __clang__
+#define COUNTED_BY(member)
+#else
+#define COUNTED_BY(member) __attribute__((counted_by(member)))
+#endif
+
+/*
+ * A growable array; a zeroed one is empty. The list_*() macros accept any structure with these
+ * three members.
+ *
+ * An access beyond `capacity` may abort the program. So set `items` only by LIST_ITEMS() or
+ * list_set_storage(); `tools/lint.sh lists` checks that.
+ */
+#define LIST_OF(type)                             \
+	struct {                                  \
+		type *items COUNTED_BY(capacity); \
+		size_t nr;                        \
+		size_t capacity;                  \
 	}
+
+/* Initialises a list with items that exist already, as in `{LIST_ITEMS(&rule, 1)}`. It evaluates
+ * `count` twice. */
+#define LIST_ITEMS(first, count) .items = (first), .nr = (count), .capacity = (count)
+
+/* Lets a list keep its items at `first`, where there is room for `count`. Its `nr` stays. */
+#define list_set_storage(list, first, count) \
+	do {                                 \
+		(list)->items = (first);     \
+		(list)->capacity = (count);  \
+	} while (0)
 
 /* Returns a new, zeroed last item. Without an arena (NULL) the items are malloc'd, and the caller's
  * to free. */

@@ -157,5 +157,11 @@ size_t codec_count(struct codec *codec, size_t nr);
 		codec_array(codec, items, nr);                      \
 		codec_bytes(codec, items, (nr) * sizeof(*(items))); \
 	} while (0)
+/* Like codec_plain_array(), for a LIST_OF(). */
+#define codec_plain_list(codec, list)                                                   \
+	do {                                                                            \
+		codec_list(codec, list);                                                \
+		codec_bytes(codec, (list)->items, (list)->nr * sizeof(*(list)->items)); \
+	} while (0)
 
 #endif

@@ -70,14 +70,14 @@ static void add_definitions(struct arena *arena, struct policy_fragment *fragmen
 	list_for_each (group, &policy->groups)
 		if (!(*group)->built_in)
 			add_definition(arena, fragment, DEFINES_GROUP, (*group)->name,
-				       &(struct policy){.groups = {.items = group, .nr = 1}});
+				       &(struct policy){.groups = {LIST_ITEMS(group, 1)}});
 	list_for_each (service, &policy->services)
 		if (!(*service)->built_in)
 			add_definition(arena, fragment, DEFINES_SERVICE, (*service)->name,
-				       &(struct policy){.services = {.items = service, .nr = 1}});
+				       &(struct policy){.services = {LIST_ITEMS(service, 1)}});
 	list_for_each (profile, &policy->profiles)
 		add_definition(arena, fragment, DEFINES_PROFILE, (*profile)->name,
-			       &(struct policy){.profiles = {.items = profile, .nr = 1}});
+			       &(struct policy){.profiles = {LIST_ITEMS(profile, 1)}});
 }
 
 /* Returns the bytes of the tier's text. */

@@ -419,5 +419,5 @@ const char *saved_facts_latest(struct db *db, struct arena *arena)
 			latest = fact;
 	if (!latest)
 		return NULL;
-	return facts_format(arena, &(struct facts){.items = latest, .nr = 1});
+	return facts_format(arena, &(struct facts){LIST_ITEMS(latest, 1)});
 }

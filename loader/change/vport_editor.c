@@ -521,7 +521,7 @@ int vport_set(struct vport_editor *editor, struct vport *vport, struct vport_spe
 	      struct policy_errors *errors)
 {
 	struct spec_change change = {vport, *spec};
-	const int r = vports_set(editor, &(struct spec_changes){.items = &change, .nr = 1}, errors);
+	const int r = vports_set(editor, &(struct spec_changes){LIST_ITEMS(&change, 1)}, errors);
 
 	*spec = change.spec;
 	return r;

@@ -126,8 +126,7 @@ static void index_end(struct privileges *privileges, const struct operand_list *
 			continue;
 		if (!alone) {
 			alone = arena_new(arena, struct rule_indices, 1);
-			alone->items = arena_copy(arena, &rule, sizeof(rule));
-			alone->nr = 1;
+			*list_push(arena, alone) = rule;
 		}
 		index_operand(privileges, operands, operand, alone);
 	}

@@ -174,7 +174,7 @@ int listed_hashes(const struct listed *listed, const struct object *object, uint
 	if (r < 0)
 		return r;
 	theirs.nr = info.max_entries;
-	theirs.items = map_mmap(map, theirs.nr * sizeof(*theirs.items));
+	list_set_storage(&theirs, map_mmap(map, theirs.nr * sizeof(*theirs.items)), theirs.nr);
 	if (!theirs.items)
 		return -errno;
 	*found = hash_tree(&theirs);

@@ -98,8 +98,9 @@ static bool read_copy(struct guest_devices *list, const struct instance *instanc
 		return false;
 	memcpy(&list->names, data, sizeof(list->names));
 	bytes -= sizeof(list->names);
-	list->keys.items = memmove(data, data + sizeof(list->names), bytes);
-	list->keys.nr = list->keys.capacity = bytes / sizeof(struct device_key);
+	list->keys.nr = bytes / sizeof(struct device_key);
+	list_set_storage(&list->keys, memmove(data, data + sizeof(list->names), bytes),
+			 list->keys.nr);
 	TAKE_PTR(data);
 	return true;
 }

@@ -402,8 +402,8 @@ static void set_vports(struct round *round, struct spec_change *items, size_t nr
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	const char *why;
-	const int r = vports_set(round->editor, &(struct spec_changes){.items = items, .nr = nr},
-				 &errors);
+	const int r =
+		vports_set(round->editor, &(struct spec_changes){LIST_ITEMS(items, nr)}, &errors);
 
 	/* A vport that has taken its spec enforces it. Saving it is tried again. */
 	if (r == 0 || !items->spec)

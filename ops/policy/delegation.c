@@ -39,10 +39,10 @@ static struct content content_of(struct arena *arena, const struct policy_bundle
 		add_rules(arena, *tier, &content);
 	list_for_each (group, &part->groups)
 		*list_push(arena, &content.definitions) =
-			model_text(arena, &(struct policy){.groups = {.items = group, .nr = 1}});
+			model_text(arena, &(struct policy){.groups = {LIST_ITEMS(group, 1)}});
 	list_for_each (service, &part->services)
-		*list_push(arena, &content.definitions) = model_text(
-			arena, &(struct policy){.services = {.items = service, .nr = 1}});
+		*list_push(arena, &content.definitions) =
+			model_text(arena, &(struct policy){.services = {LIST_ITEMS(service, 1)}});
 	return content;
 }
 

@@ -44,7 +44,7 @@ struct report_traffic reporting_traffic_between(const struct reporting *work, ui
 
 	for (size_t i = at; i < all->nr && all->items[i].from == from && all->items[i].to <= to;
 	     i++) {
-		part.items = &all->items[at];
+		list_set_storage(&part, &all->items[at], all->nr - at);
 		part.nr++;
 	}
 	return part;

@@ -1022,7 +1022,7 @@ void segmentation_find_rules(struct segmentation *graph)
 	forget_public_ways_back(&edges);
 	number_edges(graph, &edges);
 	list_for_each (item, &edges)
-		*list_push(arena, &rules) = (struct rule_edges){.items = item, .nr = 1};
+		*list_push(arena, &rules) = (struct rule_edges){LIST_ITEMS(item, 1)};
 	rules = merge_rules(arena, rules, NR_DIMENSIONS);
 	if (infers)
 		density = traffic_density(graph, &rules);

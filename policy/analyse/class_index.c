@@ -117,7 +117,9 @@ static int compare_indexed(const void *a, const void *b)
 
 static void sort_by_class(struct class_index *index)
 {
-	index->by_class.items = arena_new(index->arena, struct indexed_class, index->classes.nr);
+	const size_t nr = index->classes.nr;
+
+	list_set_storage(&index->by_class, arena_new(index->arena, struct indexed_class, nr), nr);
 	for (uint32_t item = 0; item < index->traits.nr; item++)
 		for (size_t slot = 0; slot < index->nr_slots; slot++)
 			index->by_class.items[index->by_class.nr++] = (struct indexed_class){

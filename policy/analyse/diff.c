@@ -142,8 +142,7 @@ static void share_out(struct differ *differ, const struct boxes *boxes, const st
 			add_vport(differ, change, pair->vports.items[i]);
 		} else if (some.nr) {
 			part.local = some;
-			part.vports.nr = part.vports.capacity = 0;
-			part.vports.items = NULL;
+			part.vports = (typeof(part.vports)){};
 			add_vport(differ, &part, pair->vports.items[i]);
 			keep_change(differ, &part);
 		}

@@ -94,7 +94,7 @@ static const struct rule_set *finish_set(struct learning_search *learning)
 		return set;
 	learning->search->work -= (int64_t)bytes;
 	set = arena_new(learning->arena, struct rule_set, 1);
-	set->items = arena_copy(learning->arena, learning->next.items, bytes);
+	list_set_storage(set, arena_copy(learning->arena, learning->next.items, bytes), nr);
 	set->nr = nr;
 	return hash_table_add(learning->arena, &learning->sets, set->items, bytes, set);
 }

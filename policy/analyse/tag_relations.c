@@ -92,7 +92,7 @@ const struct tuple_pairs *tag_relations_between(struct tag_relations *relations,
 						const struct tag_tuples *to, int64_t *work)
 {
 	static struct tuple_pair untagged = {&no_tags, &no_tags};
-	static const struct tuple_pairs unrelated = {.items = &untagged, .nr = 1};
+	static const struct tuple_pairs unrelated = {LIST_ITEMS(&untagged, 1)};
 	const struct tag_tuples *const key[] = {from, to};
 	_cleanup_arena_ struct arena scratch = {};
 	struct arena *arena = relations->arena;

@@ -348,7 +348,7 @@ static void set_holds(const struct address_space *space, const uint32_t *sets, s
 
 struct set_list address_space_sets(const struct address_space *space, uint32_t class)
 {
-	struct set_list sets = {.items = space->expanded};
+	struct set_list sets = {.items = space->expanded, .capacity = space->capacity_sets};
 	bool *lost_below = space->holds;
 
 	/* Walk up to the root and collect the gained sets, except those that a descendant has lost.

@@ -108,7 +108,7 @@ void set_uses_sort(struct set_uses *uses, uint32_t nr_sets, struct arena *arena,
 	/* begin[set + 1] is the write cursor of its set, and ends as the start of the next set. */
 	for (size_t i = 0; i < uses->nr; i++)
 		sorted[begin[uses->items[i].set + 1]++] = uses->items[i];
-	*uses = (struct set_uses){.items = sorted, .nr = uses->nr, .begin = begin};
+	*uses = (struct set_uses){LIST_ITEMS(sorted, uses->nr), .begin = begin};
 }
 
 /* Indexes the tree of address classes by parent and by set, and counts the classes of each set. */

@@ -294,8 +294,11 @@ static void code_nothing(struct codec *codec, void *data)
 static void code_entries(struct codec *codec, void *data)
 {
 	struct table_entries *entries = data;
+	struct compiled_address *items = entries->items;
 
-	codec_addresses(codec, &entries->items, &entries->nr);
+	codec_addresses(codec, &items, &entries->nr);
+	if (codec->decoding)
+		list_set_storage(entries, items, entries->nr);
 }
 
 static int add_table_entry(void *data, const struct dfw_addr *address, uint32_t bits,

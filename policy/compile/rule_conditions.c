@@ -135,9 +135,11 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 	formula.set = compile_keyed_set(compiler, key.items, key.nr * sizeof(*key.items),
 					&(struct address_set){});
 	if (formula.set == nr) {
-		formula.in.items = arena_copy(&compiler->arena, &key.items[2],
-					      (key.nr - 2) * sizeof(*key.items));
-		formula.out.items = formula.in.items + formula.in.nr;
+		uint32_t *sets = arena_copy(&compiler->arena, &key.items[2],
+					    (key.nr - 2) * sizeof(*key.items));
+
+		list_set_storage(&formula.in, sets, formula.in.nr);
+		list_set_storage(&formula.out, sets + formula.in.nr, formula.out.nr);
 		*list_push(&compiler->arena, &compiler->derived) = formula;
 	}
 	return formula.set;
@@ -326,7 +328,7 @@ static void match_peers(struct compiler *compiler, struct rule_list *list, size_
 	list->remote[n].out = peers.out.nr ? peers.out : match->common[end].out;
 	in->capacity = peers.in.nr + match->common[end].in.nr;
 	meter_add(&compiler->meter, QUOTA_TABLE_BYTES, in->capacity * sizeof(*in->items));
-	in->items = arena_new(&compiler->scratch, uint32_t, in->capacity);
+	list_set_storage(in, arena_new(&compiler->scratch, uint32_t, in->capacity), in->capacity);
 	list_for_each (set, &peers.in)
 		in->items[in->nr++] = *set;
 	list_for_each (set, &match->common[end].in)

@@ -185,8 +185,9 @@ void ruleset_list_sets(struct compiler *compiler, struct rule_list *list)
 				all.items[nr++] = *set;
 		meter_add(&compiler->meter, QUOTA_TABLE_BYTES, nr * sizeof(*all.items));
 		list->sets[dimension].nr = nr;
-		list->sets[dimension].items =
-			arena_copy(&compiler->scratch, all.items, nr * sizeof(*all.items));
+		list_set_storage(&list->sets[dimension],
+				 arena_copy(&compiler->scratch, all.items, nr * sizeof(*all.items)),
+				 nr);
 	}
 	arena_free(&compiler->ruleset_scratch);
 }
@@ -273,7 +274,7 @@ static struct row_listing part_rows(struct builder *builder, const struct dimens
 	refs[0] = add_row(builder, terms->base);
 	for (uint32_t part = 1; part < nr; part++) {
 		uint32_t items[PARTITION_SETS];
-		struct set_list sets = {.items = items};
+		struct set_list sets = {.items = items, .capacity = PARTITION_SETS};
 
 		for (uint64_t left = partition->masks.items[part]; left; left &= left - 1)
 			items[sets.nr++] = partition->sets.items[__builtin_ctzll(left)];
@@ -311,7 +312,9 @@ static bool address_terms(struct builder *builder, enum dfw_dimension dimension)
 
 	terms->sets.nr = sets->nr;
 	if (sets->nr)
-		terms->sets.items = arena_copy(kept, sets->items, sets->nr * sizeof(*sets->items));
+		list_set_storage(&terms->sets,
+				 arena_copy(kept, sets->items, sets->nr * sizeof(*sets->items)),
+				 sets->nr);
 	terms->base = arena_alloc(kept, row_bytes(builder->rows));
 	for (size_t rule = 0; rule < builder->list->nr; rule++) {
 		const struct address_term term = address_term(builder, rule, dimension);

@@ -91,9 +91,9 @@ void codec_compile_input(struct codec *codec, struct compile_input *input, bool 
 
 void codec_address_list(struct codec *codec, struct address_list *list, struct list_ranges *now)
 {
-	codec_plain_array(codec, now->items, now->nr);
-	codec_plain_array(codec, list->next.items, list->next.nr);
-	codec_plain_array(codec, list->successor.items, list->successor.nr);
+	codec_plain_list(codec, now);
+	codec_plain_list(codec, &list->next);
+	codec_plain_list(codec, &list->successor);
 	codec_array(codec, list->classes, list->nr_classes);
 	for (size_t i = 0; i < list->nr_classes; i++) {
 		struct list_class *class = list->classes[i];

@@ -619,7 +619,10 @@ static void code_rules_by_id(struct codec *codec, struct policy *policy)
 	uint32_t previous_id = 0;
 
 	codec_new(codec, policy->rules_by_id, policy->nr_rules + 1);
-	codec_new(codec, policy->sorted_ids.items, policy->nr_rules + 1);
+	if (codec->decoding)
+		list_set_storage(&policy->sorted_ids,
+				 codec_alloc(codec, policy->nr_rules + 1, sizeof(uint32_t)),
+				 policy->nr_rules);
 	for (size_t i = 0; i < policy->nr_rules; i++) {
 		size_t order = codec->decoding ? 0 : policy->rules_by_id[i]->order;
 
@@ -630,7 +633,6 @@ static void code_rules_by_id(struct codec *codec, struct policy *policy)
 		codec_set(codec, policy->sorted_ids.items[i], previous_id);
 	}
 	codec_set(codec, policy->sorted_ids.nr, policy->nr_rules);
-	codec_set(codec, policy->sorted_ids.capacity, policy->nr_rules);
 }
 
 /* ---- The whole policy ------------------------------------------------------------------------ */

@@ -266,7 +266,7 @@ static void sort_rules_by_id(struct policy *policy)
 		policy->rules_by_id[i] = sorted[i].rule;
 		policy->sorted_ids.items[i] = sorted[i].id;
 	}
-	policy->sorted_ids.nr = policy->sorted_ids.capacity = nr;
+	policy->sorted_ids.nr = nr;
 }
 
 void assign_rule_ids(struct parser *parser)
@@ -302,7 +302,7 @@ void assign_rule_ids(struct parser *parser)
 			assign_implied_id(&registry, rules[i]);
 
 	policy->rules_by_id = arena_new(&policy->arena, struct rule *, nr);
-	policy->sorted_ids.items = arena_new(&policy->arena, uint32_t, nr);
+	list_set_storage(&policy->sorted_ids, arena_new(&policy->arena, uint32_t, nr), nr);
 	sort_rules_by_id(policy);
 }
 

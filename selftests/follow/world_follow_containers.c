@@ -583,13 +583,13 @@ static size_t warnings_for_device(const char *name, bool is_managed)
 {
 	struct engine_network lan = {
 		.name = "lan", .type = "bridge", .bridge = "lan", .is_managed = is_managed};
-	const struct engine_overview overview = {.networks = {.items = &lan, .nr = 1}};
+	const struct engine_overview overview = {.networks = {LIST_ITEMS(&lan, 1)}};
 	struct link_event link = {.ifindex = 2, .guest = true, .on = LINK_ON_BRIDGE};
 	const struct container_host here = {
 		&incus_engine, &overview, "own", {.links = &link, .nr = 1}};
 	struct container_nic nic = {.key = "eth0", .network = "lan", .dev = name, .mac = ""};
 	const struct container container = {
-		.id = "a", .name = "a", .runs = true, .nics = {.items = &nic, .nr = 1}};
+		.id = "a", .name = "a", .runs = true, .nics = {LIST_ITEMS(&nic, 1)}};
 
 	snprintf(link.name, sizeof(link.name), "%s", name);
 	return container_object(&engine.arena, &here, &container, NULL).warnings.nr;

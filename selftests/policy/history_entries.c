@@ -226,7 +226,7 @@ int main(void)
 	{
 		struct log_entry large = {.who = "ann@h1/1", .cost = LOG_BYTES_MAX / 2};
 		struct log_entry *items[] = {&large};
-		struct entries set = {.items = items, .nr = 1, .bytes = large.cost - 1};
+		struct entries set = {LIST_ITEMS(items, 1), .bytes = large.cost - 1};
 
 		CHECK(entries_user_has_space(&set, "ann@h1/1"));
 		set.bytes++;

@@ -106,8 +106,8 @@ int main(void)
 		for (size_t i = 0; i < SETS; i++)
 			if (chosen.has[i])
 				list_push(&arena, &ranges[i])->high = 0;
-		value_classes_build(&arena, &(struct value_sets){.items = ranges, .nr = SETS},
-				    &table, &classes);
+		value_classes_build(&arena, &(struct value_sets){LIST_ITEMS(ranges, SETS)}, &table,
+				    &classes);
 		CHECK(table.classes[0] != 0 && table.classes[1] == 0);
 	}
 	return check_done();

@@ -252,7 +252,7 @@ static void compare_matrix(int vms_per_zone)
 
 	for (int vm = 0; vm < VMS; vm++)
 		*list_push(&arena, &question.zones) = zone_of(vm, vms_per_zone);
-	if (!CHECK_EQ(policy_matrix(&(struct compile_inputs){.items = &input, .nr = 1},
+	if (!CHECK_EQ(policy_matrix(&(struct compile_inputs){LIST_ITEMS(&input, 1)},
 				    &(struct proof_facts){}, &question, &arena, &result, &errors),
 		      0) ||
 	    !CHECK(matrix_result_is_valid(&result, question.nr_zones)))
@@ -353,7 +353,7 @@ static void compare_assertions(void)
 	struct assertion_result_list results = {};
 	struct policy_errors errors = {};
 
-	CHECK_EQ(policy_prove(&(struct compile_inputs){.items = &input, .nr = 1},
+	CHECK_EQ(policy_prove(&(struct compile_inputs){LIST_ITEMS(&input, 1)},
 			      &(struct proof_facts){}, &arena, &results, &errors),
 		 0);
 	CHECK_EQ(results.nr, ASSERTIONS);

@@ -105,7 +105,7 @@ static uint32_t find_failing(const struct policy *policy, const struct fleet *fl
 	struct policy_member member = {policy_group(policy, "feed"), .prefix_bits = DFW_ADDR_BITS,
 				       .space = DFW_SPACE_ALL};
 	struct compile_input input = {policy, fleet->vports, VPORTS, &member, 1};
-	const struct compile_inputs variants = {.items = &input, .nr = 1};
+	const struct compile_inputs variants = {LIST_ITEMS(&input, 1)};
 	_cleanup_arena_ struct arena arena = {};
 	struct assertion_result_list results = {};
 	struct policy_errors errors = {};

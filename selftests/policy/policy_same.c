@@ -59,7 +59,7 @@ static struct compiled *tables_of(struct compile_input input)
 
 static struct assertion_result_list prove(struct compile_input input, struct proof_facts facts)
 {
-	const struct compile_inputs variants = {.items = &input, .nr = 1};
+	const struct compile_inputs variants = {LIST_ITEMS(&input, 1)};
 	struct assertion_result_list results = {};
 	struct policy_errors errors = {};
 

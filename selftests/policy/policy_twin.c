@@ -475,7 +475,7 @@ static void compare_result(const struct twin *twin, const struct twin_rule *asse
 static void compare_proofs(const struct twin *twin)
 {
 	struct compile_input input = {.policy = twin->policy, .vports = &vport, .nr_vports = 1};
-	const struct compile_inputs variants = {.items = &input, .nr = 1};
+	const struct compile_inputs variants = {LIST_ITEMS(&input, 1)};
 	struct assertion_result_list results = {};
 	struct policy_errors errors = {};
 	struct proof_facts facts = {};

@@ -474,7 +474,8 @@ static void run_prover(const struct version *version)
 	const struct proof_facts facts = draw_facts();
 	struct policy_vport views[2][MAX_VPORTS];
 	struct compile_input inputs[2];
-	struct compile_inputs variants = {.items = inputs, .nr = AMONG(1, 1, 1, 2)};
+	struct compile_inputs variants = {
+		.items = inputs, .nr = AMONG(1, 1, 1, 2), .capacity = ARRAY_SIZE(inputs)};
 	const uint32_t nr_first = variants.nr == 2 || one_in(15) ? nr_vports - 1 : nr_vports;
 
 	for (size_t i = 0; i < variants.nr; i++) {

@@ -196,8 +196,7 @@ static void add_open_selectors(struct arena *arena, struct string_list *texts,
 {
 	list_for_each (operand, operands) {
 		struct group alone = {.name = "g", .members = {.items = operand, .nr = 1}};
-		const struct policy model = {
-			.groups = {.items = (struct group *[]){&alone}, .nr = 1}};
+		const struct policy model = {.groups = {LIST_ITEMS((struct group *[]){&alone}, 1)}};
 
 		if (operand_is_selector(operand) && !operand->within)
 			*list_push(arena, texts) = model_text(arena, &model);

@@ -46,7 +46,7 @@ static struct policy own_definitions(struct arena *arena, const struct policy *p
 
 static const char *text_of_tier(struct arena *arena, struct tier *tier)
 {
-	return model_text(arena, &(struct policy){.tiers = {.items = &tier, .nr = 1}});
+	return model_text(arena, &(struct policy){.tiers = {LIST_ITEMS(&tier, 1)}});
 }
 
 /* Returns the rules outside any tier as a tier. Those after an earlier suggestion get a second one,

@@ -492,7 +492,10 @@ int resolve_change(struct resolution *resolution, struct effective_vports *insta
 
 int resolve_all(struct resolution *resolution, const struct vport_change *change)
 {
-	resolution->specs.items = calloc(change->nr_changed + 1, sizeof(struct vport_spec *));
+	const size_t capacity = change->nr_changed + 1;
+
+	list_set_storage(&resolution->specs, calloc(capacity, sizeof(struct vport_spec *)),
+			 capacity);
 	if (!resolution->specs.items)
 		return -ENOMEM;
 	for (size_t i = 0; i < change->nr_changed; i++)

@@ -198,14 +198,15 @@ void facts_sort_by_record(struct facts *facts)
 
 bool facts_next_record(struct facts *rest, struct facts *record)
 {
+	size_t nr = 0;
+
 	if (!rest->nr)
 		return false;
-	*record = (struct facts){.items = rest->items};
-	while (record->nr < rest->nr && streq(rest->items[record->nr].record, rest->items->record))
-		record->nr++;
-	record->capacity = record->nr;
-	rest->items += record->nr;
-	rest->nr -= record->nr;
+	while (nr < rest->nr && streq(rest->items[nr].record, rest->items->record))
+		nr++;
+	*record = (struct facts){LIST_ITEMS(rest->items, nr)};
+	rest->nr -= nr;
+	list_set_storage(rest, rest->items + nr, rest->nr);
 	return true;
 }
 

@@ -298,6 +298,7 @@ struct machine_set *machine_set_after(const struct machine_set *base,
 {
 	struct machine_set *set = must_have(calloc(1, sizeof(*set)));
 	struct remote_vport **old = base->vports.items;
+	const size_t capacity = base->vports.nr + changes->nr + 1;
 	_cleanup_arena_ struct arena arena = {};
 	struct machine_change_list sorted = {};
 	size_t done = 0;
@@ -306,8 +307,7 @@ struct machine_set *machine_set_after(const struct machine_set *base,
 		*list_push(&arena, &sorted) = *change;
 	list_sort(&sorted, compare_change_names);
 	set->base = base;
-	set->vports.items = must_have(
-		malloc((base->vports.nr + changes->nr + 1) * sizeof(struct remote_vport *)));
+	list_set_storage(&set->vports, must_have(malloc(capacity * sizeof(*old))), capacity);
 	list_for_each (change, &sorted) {
 		const size_t at = LOWER_BOUND(i, done, base->vports.nr,
 					      strcmp(member_name(old[i]), change->name) < 0);
@@ -340,8 +340,8 @@ void machine_set_commit(struct machine_set *set, struct machine_set *after)
 	}
 	after->added.nr = 0;
 	free(set->vports.items);
-	set->vports.items = TAKE_PTR(after->vports.items);
-	set->vports.nr = after->vports.nr;
+	set->vports = after->vports;
+	after->vports = (typeof(after->vports)){};
 	machine_set_free(after);
 }
 
