@@ -127,8 +127,25 @@ static void mark_vm_stopped(struct vports *vports, struct vport *vport)
 	vports_touch(vports, vport, true);
 }
 
-void remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
-		       json_t **duplicates)
+static struct string_list list_left_out(const struct remote_vports *remote, struct arena *arena,
+					const json_t *vports)
+{
+	struct string_list left_out = {};
+	const json_t *entry;
+	uint8_t uuid[16];
+	size_t i;
+
+	json_array_foreach (vports, i, entry) {
+		const char *text = json_text(entry, "uuid");
+
+		if (uuid_parse(text, uuid) == 0 && !remote_vports_find(remote, uuid))
+			*list_push(arena, &left_out) = text;
+	}
+	return left_out;
+}
+
+void remote_vports_set(struct vport_editor *editor, struct arena *arena,
+		       const struct remote_news *news, struct remote_outcome *outcome)
 {
 	struct realised *realised = editor->realised;
 
@@ -137,7 +154,8 @@ void remote_vports_set(struct vport_editor *editor, const struct remote_news *ne
 	list_for_each (uuid, &news->vm_stopped)
 		mark_vm_stopped(editor->vports, vports_find_uuid_text(editor->vports, *uuid));
 	vports_realise_pending(realised);
-	*duplicates = claims_duplicates(&realised->remote);
+	outcome->hosts = arena_take_json(arena, claims_duplicates(&realised->remote));
+	outcome->invalid = list_left_out(&realised->remote, arena, news->changes.vports);
 }
 
 /* ---- This host's own claims ------------------------------------------------------------------ */
@@ -239,7 +257,9 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 	if (!remote_vports_find(remote, vport->spec->uuid)) {
 		_cleanup_json_ json_t *list = json_pack("[o]", spec_to_json(vport->spec));
 
-		if (json_object_set_new(json_array_get(list, 0), "host", json_string(host)) < 0)
+		/* dfwsyncd knows nothing of this entry, so it must not count in the list's hash. */
+		if (json_object_update_new(json_array_get(list, 0),
+					   json_pack("{s:s, s:i}", "host", host, "stamp", 0)) < 0)
 			out_of_memory();
 		remote_vports_put(remote, list);
 	}
@@ -249,8 +269,13 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors)
 {
-	/* A vport that is blocked for a migration still belongs to another host. */
-	if (!(vport->config.flags & DFW_VPORT_HELD))
-		remote_vports_drop(&editor->realised->remote, vport->spec->uuid);
+	struct remote_vports *remote = &editor->realised->remote;
+	const struct remote_vport *entry = remote_vports_find(remote, vport->spec->uuid);
+	/* An epoch names its host. A vport that is held for a migration still has the source's. */
+	const bool is_own = entry && entry->epoch == vport->spec->epoch &&
+			    !(vport->config.flags & DFW_VPORT_HELD);
+
+	if (is_own)
+		remote_vports_drop(remote, vport->spec->uuid);
 	return vport_del(editor, vport, errors);
 }

@@ -13,6 +13,7 @@
 struct policy_errors;
 struct realised;
 struct remote_news;
+struct remote_outcome;
 struct instance;
 struct vport;
 struct vport_editor;
@@ -30,10 +31,9 @@ void remote_vports_note_devices(struct vports *vports);
 void remote_vports_tick(struct vport_editor *editor);
 
 /* Serves dfwsyncd's request `link-remote-vports`: updates the list of other hosts' vports, and the
- * kernel's tables. After a failure the next request tries again. *duplicates gets the vports that
- * duplicate another's name or address, from claims_duplicates(). */
-void remote_vports_set(struct vport_editor *editor, const struct remote_news *news,
-		       json_t **duplicates);
+ * kernel's tables. After a failure the next request tries again. */
+void remote_vports_set(struct vport_editor *editor, struct arena *arena,
+		       const struct remote_news *news, struct remote_outcome *outcome);
 
 /* Hands a local vport over to `host`. A single update of the kernel's tables removes it here and
  * adds it as a remote vport, so it stays in its groups without waiting for dfwsyncd. Returns as
@@ -41,8 +41,8 @@ void remote_vports_set(struct vport_editor *editor, const struct remote_news *ne
 int remote_vports_give(struct vport_editor *editor, struct vport *vport, const char *host,
 		       struct policy_errors *errors);
 
-/* Removes a local vport. If it has just arrived, the remote list may still have it; that entry is
- * removed too, to free the name. Returns as vport_del does. */
+/* Removes a local vport. If the remote list has it as a duplicate of this host, that entry is
+ * removed too, to free the name. Another host's vport of the same uuid stays. Returns as vport_del does. */
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors);
 

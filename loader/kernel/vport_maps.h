@@ -109,6 +109,7 @@ struct vport {
 	/* Creation time, CLOCK_MONOTONIC; 0: a previous dfwd created it. Anything older in its slot
 	 * belongs to another vport. */
 	uint64_t made_ns;
+	uint32_t stamp; /* that of its last report to dfwsyncd */
 	/* A hash of its packet and flow counts and of its timeouts at the last sweep. While that
 	 * stays the same, no flow expires before `expires_ns` (CLOCK_MONOTONIC; 0: not known). */
 	uint64_t activity;

@@ -6,6 +6,7 @@
 #include "loader/serve/cluster_link.h"
 #include "loader/serve/commands.h"
 #include "loader/serve/dfwd.h"
+#include "common/base/hash.h"
 #include "common/base/json.h"
 #include "loader/change/devices.h"
 #include "loader/change/moves.h"
@@ -43,6 +44,7 @@ static void disconnect_dfwsyncd(struct dfwd *d, const char *why)
 	moves_link_lost(&d->editor);
 	d->cluster.retry_ns = MAX(d->cluster.retry_ns, monotonic_ns() + SOON_NS);
 	d->cluster.attempts = 0;
+	d->cluster.lists_differ = false;
 }
 
 /* ---- Reporting ------------------------------------------------------------------------------- */
@@ -66,8 +68,8 @@ static void send_notice(struct dfwd *d, const struct operation *operation, const
 	check_sent(d, sync_link_send(&d->cluster.link, rpc_request_encode(&request), fds, nr_fds));
 }
 
-/* Describes a vport for dfwsyncd. Returns NULL without memory. */
-static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport)
+/* Describes a vport for dfwsyncd, with a new stamp. Returns NULL without memory. */
+static json_t *vport_notice_json(struct dfwd *d, struct vport *vport)
 {
 	_cleanup_json_ json_t *json = spec_to_json(vport->spec);
 	json_t *state = json_pack("{s:I, s:I, s:b, s:s*, s:b, s:b, s:b, s:b, s:b, s:b}", "slot",
@@ -79,6 +81,8 @@ static json_t *vport_notice_json(const struct dfwd *d, const struct vport *vport
 				  vport->spec->pattern[0] != 0, "ready",
 				  (vport->config.flags & DFW_VPORT_READY) != 0);
 
+	vport->stamp = (uint32_t)hash_mix(++d->cluster.reports) | 1;
+	json_object_set_new(state, "stamp", json_integer(vport->stamp));
 	if (dfw_vport_monitors(&vport->config, monotonic_ns()))
 		json_object_set_new(state, "monitoring", json_true());
 	if (spec_is_host(vport->spec) && d->instance.config.management)
@@ -111,7 +115,23 @@ static void tell_vports(struct dfwd *d)
 		out_of_memory();
 	if (!all)
 		record_decode(string_list, vports->news.gone, &arena, &news.gone);
+	d->cluster.is_hashed = false;
 	send_notice(d, &operation_link_vports, &news, NULL, 0);
+}
+
+uint32_t cluster_link_hash(struct dfwd *d)
+{
+	struct cluster_link *cluster = &d->cluster;
+
+	if (cluster->is_hashed && cluster->nr_hashed == d->vports.nr)
+		return cluster->hash;
+	cluster->hash = 0;
+	/* A vport that was never reported has no stamp, and must make a difference. */
+	for (size_t i = 0; i < d->vports.nr; i++)
+		cluster->hash += MAX(d->vports.list[i]->stamp, 1);
+	cluster->nr_hashed = d->vports.nr;
+	cluster->is_hashed = true;
+	return cluster->hash;
 }
 
 static void tell_hello(struct dfwd *d)

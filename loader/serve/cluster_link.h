@@ -22,11 +22,19 @@ struct cluster_link {
 	uint64_t save_retry_ns;	      /* when to retry after a failed save */
 	struct slot_set held;	      /* vports that may be migrating, which postpones saving */
 	struct audit_backlog audited; /* audit entries that dfwsyncd has not got yet */
+	uint64_t reports;	      /* counts the reported vports, for their stamps */
+	uint32_t hash;		      /* of the vports, if `is_hashed` */
+	size_t nr_hashed;	      /* how many vports that covers */
+	bool is_hashed;		      /* no change has been reported since */
+	bool lists_differ;	      /* dfwsyncd has found that its lists of vports differ */
 	bool watches_capacity;	      /* messages are queued until the socket is writable */
 	bool refused;		      /* a failure to connect has been logged */
 };
 
 void cluster_link_close(struct dfwd *d);
+
+/* Returns the hash of this host's vports. It is computed anew only after a change. */
+uint32_t cluster_link_hash(struct dfwd *d);
 
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);

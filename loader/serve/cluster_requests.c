@@ -86,13 +86,12 @@ DFWD_SERVES(link_policy_save, save_policy);
 /* ---- Vports ---------------------------------------------------------------------------------- */
 
 static int set_remote_vports(const struct dfwd_request *request, struct arena *arena,
-			     const struct remote_news *arguments, struct duplicate_claims *result)
+			     const struct remote_news *arguments, struct remote_outcome *result)
 {
 	struct dfwd *d = request->d;
 
 	vm_derive_reported(&d->editor, arguments->changes.vports);
-	remote_vports_set(&d->editor, arguments, &result->hosts);
-	arena_take_json(arena, result->hosts);
+	remote_vports_set(&d->editor, arena, arguments, result);
 	moves_follow_owners(&d->editor, arguments->changes.vports);
 	return 0;
 }
@@ -218,9 +217,16 @@ static int end_recovery(const struct dfwd_request *request, struct arena *arena,
 DFWD_SERVES(link_recovery_end, end_recovery);
 
 static int answer_ping(const struct dfwd_request *request, struct arena *arena,
-		       const struct empty *arguments, struct empty *result)
+		       const struct list_verdict *arguments, struct list_hashes *result)
 {
-	(void)request, (void)arena, (void)arguments, (void)result;
+	struct dfwd *d = request->d;
+
+	(void)arena;
+	d->cluster.lists_differ = arguments->differs;
+	d->vports.news.all |= arguments->wants_own;
+	if (!vports_have_news(&d->vports))
+		result->own = SOME_I64(cluster_link_hash(d));
+	result->remote = SOME_I64(d->realised.remote.hash);
 	return 0;
 }
 DFWD_SERVES(link_ping, answer_ping);

@@ -304,6 +304,21 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 	return 0;
 }
 
+/* Adds a difference between the two daemons' lists of vports to the kernel's drift. */
+static struct vport_drift_list with_list_drift(const struct dfwd *d, struct arena *arena,
+					       struct vport_drift_list of_kernel)
+{
+	struct vport_drift_list all = {};
+
+	if (!d->cluster.lists_differ)
+		return of_kernel;
+	*list_push(arena, &all) =
+		(struct vport_drift){"*", "dfwd and dfwsyncd have different lists of vports"};
+	list_for_each (drift, &of_kernel)
+		*list_push(arena, &all) = *drift;
+	return all;
+}
+
 static int report_status(const struct dfwd_request *request, struct arena *arena,
 			 const struct dfwd_status_arguments *arguments, struct dfwd_report *result)
 {
@@ -312,7 +327,8 @@ static int report_status(const struct dfwd_request *request, struct arena *arena
 	if (r < 0)
 		return r;
 	if (arguments->drift)
-		result->drifted = self_check_drift(&request->d->self_check);
+		result->drifted = with_list_drift(request->d, arena,
+						  self_check_drift(&request->d->self_check));
 	return 0;
 }
 DFWD_SERVES(status, report_status);
@@ -337,7 +353,8 @@ static int report_problems(const struct dfwd_request *request, struct arena *are
 	list_for_each (problem, &check->problems)
 		*list_push(arena, &problems) = *problem;
 	if (!arguments->skip_drift) {
-		const struct vport_drift_list drifted = self_check_drift(check);
+		const struct vport_drift_list drifted =
+			with_list_drift(request->d, arena, self_check_drift(check));
 
 		judge_drift((struct findings){.arena = arena, .list = &problems}, &drifted);
 	}
@@ -353,8 +370,14 @@ DFWD_SERVES(host_problems, report_problems);
 static int report_drift(const struct dfwd_request *request, struct arena *arena,
 			const struct empty *arguments, struct host_drift_list *result)
 {
+	struct host_drift *host = list_push(arena, result);
+	const int r = drift_check(&request->d->realised, arena, host);
+
 	(void)arguments;
-	return drift_check(&request->d->realised, arena, list_push(arena, result));
+	if (r < 0)
+		return r;
+	host->drifted = with_list_drift(request->d, arena, host->drifted);
+	return 0;
 }
 DFWD_SERVES(drift, report_drift);
 

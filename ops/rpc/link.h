@@ -91,8 +91,10 @@ OPERATION_DECLARE(link_change, state_change, change_outcome);
 	F(string_list, vm_stopped, OPERATOR, "uuids of this host's vports whose VM has ended")
 RECORD_DECLARE(remote_news, REMOTE_NEWS_FIELDS);
 
-#define DUPLICATE_CLAIMS_FIELDS(F) F(json, hosts, OPERATOR, "the result of claims_duplicates()")
-RECORD_DECLARE(duplicate_claims, DUPLICATE_CLAIMS_FIELDS);
+#define REMOTE_OUTCOME_FIELDS(F)                                      \
+	F(json, hosts, OPERATOR, "the result of claims_duplicates()") \
+	F(string_list, invalid, OPERATOR, "uuids of the vports that dfwd has left out")
+RECORD_DECLARE(remote_outcome, REMOTE_OUTCOME_FIELDS);
 
 #define VPORT_UUID_FIELDS(F) F(string, uuid, OPERATOR, "the vport", .required = true)
 RECORD_DECLARE(vport_uuid, VPORT_UUID_FIELDS);
@@ -158,7 +160,7 @@ RECORD_DECLARE(vport_release, VPORT_RELEASE_FIELDS);
  * whether an operator removed it ("ended") and whether its host is dead ("lost"). The request
  * includes a vport of this host only if another VM had its name or address first
  * ("duplicate_claim"), or if this host has too many such conflicts ("over_quota"). */
-OPERATION_DECLARE(link_remote_vports, remote_news, duplicate_claims);
+OPERATION_DECLARE(link_remote_vports, remote_news, remote_outcome);
 /* Reports the changes of the vport's flows in the ring buffer, until the link closes. */
 OPERATION_DECLARE(link_vport_watch, vport_watch, empty);
 /* Opens a vport's BPF maps for dfwsyncd. The reply carries read-only file descriptors of `flows`,
@@ -218,7 +220,20 @@ OPERATION_DECLARE(link_recovery_vports, recovered_vports, recovery_progress);
 OPERATION_DECLARE(link_recovery_end, recovery_summary, empty);
 /* Appends dfwsyncd's entries to the audit log, which only root can write. */
 OPERATION_DECLARE(link_audit, audit_batch, empty);
-/* Does nothing. Its reply shows that dfwd does not hang. */
-OPERATION_DECLARE(link_ping, empty, empty);
+
+#define LIST_VERDICT_FIELDS(F)                                                                   \
+	F(boolean, differs, OPERATOR, "the daemons' lists of vports differ", .omit_empty = true) \
+	F(boolean, wants_own, OPERATOR, "dfwd shall report all its vports", .omit_empty = true)
+RECORD_DECLARE(list_verdict, LIST_VERDICT_FIELDS);
+
+/* Whoever sends a vport gives it a "stamp", a hash that changes with it. The hash of a list is the
+ * sum of its stamps, modulo 2^32. */
+#define LIST_HASHES_FIELDS(F)                                                                      \
+	F(optional_i64, own, OPERATOR, "of this host's vports; null while a change is unreported") \
+	F(optional_i64, remote, OPERATOR, "of the vports of other hosts")
+RECORD_DECLARE(list_hashes, LIST_HASHES_FIELDS);
+
+/* Its reply shows that dfwd does not hang, and which vports it has. */
+OPERATION_DECLARE(link_ping, list_verdict, list_hashes);
 
 #endif

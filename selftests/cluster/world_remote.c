@@ -130,6 +130,84 @@ static void test_vports(void)
 	}
 }
 
+/* The operation between the daemons whose messages lose their vports, or NULL. */
+static const char *losing;
+static bool loses_whole_lists;
+
+typeof(json_loadb) __real_json_loadb, __wrap_json_loadb;
+json_t *__wrap_json_loadb(const char *text, size_t bytes, size_t flags, json_error_t *error)
+{
+	json_t *message = __real_json_loadb(text, bytes, flags, error);
+	json_t *news = json_object_get(message, "arguments");
+
+	if (!losing || !streq(json_text(message, "command"), losing))
+		return message;
+	if (loses_whole_lists || !json_is_true(json_object_get(news, "whole"))) {
+		json_array_clear(json_object_get(news, "vports"));
+		json_array_clear(json_object_get(news, "gone"));
+	}
+	return message;
+}
+
+static bool has_different_lists(void)
+{
+	return dfwctl("status --drift") == 1 && strstr(printed, "different lists of vports");
+}
+
+static bool has_no_drift(void)
+{
+	return dfwctl("status --drift") == 0;
+}
+
+static bool does_unreported(const char *command)
+{
+	bool done;
+
+	on(0);
+	losing = "link-vports";
+	done = does(command);
+	poll(NULL, 0, 100);
+	losing = NULL;
+	return done;
+}
+
+static void test_list_check(void)
+{
+	TEST("a vport of another host that dfwd lacks is sent again, and a deleted one goes")
+	{
+		losing = "link-remote-vports";
+		on(2);
+		CHECK(adds_vport(3, "--tag app=db"));
+		on(0);
+		CHECK(soon_reaches(3, VM, 5432, true) && until(has_no_drift));
+		on(2);
+		CHECK(does("vport del vm3"));
+		on(0);
+		CHECK(soon_reaches(3, VM, 5432, false) && until(has_no_drift));
+	}
+	TEST("a difference that stays is drift, and is repaired again")
+	{
+		loses_whole_lists = true;
+		CHECK(does("vport set vm2 --tag app=db --tag any=change"));
+		CHECK(until(has_different_lists));
+		CHECK(dfwctl("status") == 1 && strstr(printed, "different lists of vports"));
+		losing = NULL;
+		loses_whole_lists = false;
+		poll(NULL, 0, 30000);
+		CHECK(until(has_no_drift) && reaches(2, VM, 5432));
+	}
+	TEST("a vport whose addition or removal dfwd has not reported reaches the other hosts")
+	{
+		CHECK(does_unreported("vport add untold --mac 02:00:00:00:79:04"));
+		on(1);
+		CHECK(soon_shows("-j vport list", "[{'name':'untold'},{},{}]"));
+		CHECK(until(has_no_drift) && does_unreported("vport del untold"));
+		on(1);
+		CHECK(soon_shows("-j vport list", "[{'name':'vm1'},{'name':'vm2'}]"));
+		CHECK(until(has_no_drift));
+	}
+}
+
 static void test_own_writes(void)
 {
 	TEST("`vport list` shows at once what a command has done on the same host")
@@ -316,6 +394,7 @@ int main(void)
 	world_is_sleepy = check_quickly();
 	cluster_begin();
 	test_vports();
+	test_list_check();
 	test_own_writes();
 	test_assertions();
 	test_questions();

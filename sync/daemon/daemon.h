@@ -22,6 +22,7 @@
 #include "sync/daemon/transport/queries.h"
 #include "sync/daemon/recovery.h"
 #include "sync/daemon/vports/saved_registry.h"
+#include "sync/daemon/vports/list_check.h"
 #include "sync/daemon/vports/remote.h"
 #include "sync/daemon/log/quarantines.h"
 #include "sync/daemon/log/revisions.h"
@@ -47,6 +48,7 @@ struct syncd {
 	struct disk disk;
 	struct cluster cluster;
 	struct local_vports vports;
+	struct list_check list_check;
 	struct saved_registry saved_registry;
 	struct recovery recovery;
 	struct remote remote;

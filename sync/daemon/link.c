@@ -10,7 +10,7 @@
 #include "sync/daemon/daemon.h"
 
 #define SERVE_AT_ONCE 64   /* packets per iteration of the event loop */
-#define PING_MS	      2000 /* the silence after which dfwd gets a ping */
+#define PING_MS	      2000 /* how often dfwd gets a ping */
 #define ANSWER_MS     3000 /* how long dfwd may take to answer the ping */
 
 struct dfwd_request {
@@ -32,14 +32,18 @@ bool dfwd_connected(const struct syncd *d)
 bool dfwd_is_silent(const struct syncd *d)
 {
 	return dfwd_connected(d) && d->dfwd.pinged_ms &&
-	       d->loop.now_ms - d->dfwd.pinged_ms > ANSWER_MS;
+	       d->loop.now_ms - d->dfwd.pinged_ms > ANSWER_MS &&
+	       d->loop.now_ms - d->dfwd.heard_ms > PING_MS + ANSWER_MS;
 }
 
 static void ping_dfwd(struct syncd *d)
 {
-	if (!d->cluster.sync || d->dfwd.pinged_ms || d->loop.now_ms - d->dfwd.heard_ms < PING_MS)
+	const bool is_due = d->loop.now_ms >= d->dfwd.next_ping_ms || d->list_check.has_news;
+
+	if (!d->cluster.sync || d->dfwd.pinged_ms || !is_due)
 		return;
-	if (dfwd_call(d, link_ping, NULL, NULL, NULL) == 0)
+	d->dfwd.next_ping_ms = d->loop.now_ms + PING_MS;
+	if (list_check_ping(d) == 0)
 		d->dfwd.pinged_ms = monotonic_ms();
 }
 

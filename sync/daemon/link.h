@@ -33,8 +33,9 @@ struct dfwd_link {
 	struct sync_link link;
 	bool watches_capacity;
 	uint64_t last_id;
-	int64_t heard_ms;		      /* when dfwd's last packet came */
-	int64_t pinged_ms;		      /* when a ping was sent after that; 0: none was */
+	int64_t heard_ms;  /* when dfwd's last packet came */
+	int64_t pinged_ms; /* when a ping was sent after that; 0: none was */
+	int64_t next_ping_ms;
 	STAILQ_HEAD(, dfwd_request) requests; /* unanswered, in order */
 };
 

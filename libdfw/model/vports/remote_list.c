@@ -14,6 +14,9 @@
 #include "libdfw/model/vports/vport.h"
 #include "policy/followed.h"
 
+/* The stamp of a vport that dfwsyncd has not sent since dfwd's start. */
+constexpr uint32_t UNSTAMPED = 1;
+
 /* ---- One vport ------------------------------------------------------------------------------- */
 
 /* Frees a vport that is in the index. */
@@ -21,6 +24,7 @@ static void remote_vport_free(struct remote_vports *remote, struct remote_vport 
 {
 	if (vport->is_host)
 		remote->nr_hosts--;
+	remote->hash -= vport->stamp;
 	claim_index_remove(&remote->index, vport->keys, nr_claims(&vport->vport));
 	json_decref(vport->decoded);
 	free(vport);
@@ -295,6 +299,22 @@ static bool is_described_by(const struct remote_vport *vport, const json_t *json
 	return json_equal(own, json);
 }
 
+/* Takes the stamp out of a description, since a new stamp alone is no change. `old` may be NULL. */
+static uint32_t take_stamp(json_t *json, const struct remote_vport *old)
+{
+	const uint32_t stamp = (uint32_t)json_number(json, "stamp");
+
+	if (json_object_del(json, "stamp") == 0)
+		return stamp;
+	return old ? old->stamp : UNSTAMPED;
+}
+
+static void set_stamp(struct remote_vports *remote, struct remote_vport *vport, uint32_t stamp)
+{
+	remote->hash += stamp - vport->stamp;
+	vport->stamp = stamp;
+}
+
 /* Returns whether the list has changed. An invalid entry comes from a faulty host. Only that entry
  * is left out: otherwise one such host would keep all others from learning each other's vports. */
 static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t *left_out)
@@ -303,10 +323,12 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 	_cleanup_free_ char *text = NULL;
 	uint8_t uuid[16] = {};
 	struct remote_vport *vport = NULL;
+	uint32_t stamp;
 	size_t at;
 
 	if (uuid_parse(json_text(json, "uuid"), uuid) == 0)
 		vport = remote_vports_find(remote, uuid);
+	stamp = take_stamp(json, vport);
 	/* "learned_stale" says that the vport's host is dead, so that its learned addresses may be
 	 * outdated. With null, dfwsyncd cannot tell yet, and the previous value stays. */
 	if (json_is_null(json_object_get(json, "learned_stale"))) {
@@ -316,8 +338,10 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 			json_object_del(json, "learned_stale");
 	}
 	text = must_have(json_dumps(json, JSON_COMPACT | JSON_ENCODE_ANY));
-	if (vport && is_described_by(vport, json, text))
+	if (vport && is_described_by(vport, json, text)) {
+		set_stamp(remote, vport, stamp);
 		return false;
+	}
 	if (spec_from_json(json, &spec) < 0 || !json_text_or(json, "host", "")[0]) {
 		++*left_out;
 		return vport && remote_vports_drop(remote, uuid);
@@ -326,6 +350,7 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 		out_of_memory();
 	spec_derive_spaces(spec, json_text(json, "host"));
 	vport = remote_vport_new(json, text, spec);
+	set_stamp(remote, vport, stamp);
 	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
 	claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport));
 	note_change(remote, vport);

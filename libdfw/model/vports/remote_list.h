@@ -50,6 +50,7 @@ struct remote_vport {
 	const char *first_mac;
 	uint8_t uuid[16];
 	uint64_t epoch;
+	uint32_t stamp; /* dfwsyncd's hash of what it last sent of the vport */
 	enum liveness liveness;
 	bool lost;	    /* its host is dead */
 	bool learned_stale; /* no dfwd confirms its learned addresses, so they lose to others */
@@ -90,6 +91,7 @@ struct remote_vports {
 	struct remote_vport **list; /* sorted by uuid */
 	size_t nr;
 	size_t capacity;
+	uint32_t hash;	    /* the sum of their stamps */
 	size_t nr_hosts;    /* number of vports with `is_host` */
 	uint64_t fresh_ns;  /* the `fresh_ns` to give to vports that arrive with new claims */
 	bool any_duplicate; /* false if no vport has `seems_duplicate`, which saves a scan */
@@ -109,7 +111,7 @@ struct remote_vports {
 void remote_vports_free(struct remote_vports *remote);
 
 /* Adds or replaces the vports of an array in dfwsyncd's form. An invalid one is logged and left
- * out. Returns the number of changes. */
+ * out. One without a "stamp" keeps the stamp that it has. Returns the number of changes. */
 int remote_vports_put(struct remote_vports *remote, const json_t *vports);
 /* Removes the vport. Returns whether it was there. */
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);

@@ -302,7 +302,7 @@ static int describe_found(const struct syncd *d, const struct found_vport *found
 /* Appends the vport to `list`, and charges its size to its host's quota `share`. Returns the size
  * in bytes, -ENOSPC if the quota is used up, or -EBADMSG for a malformed entry. */
 static int append_found(const struct syncd *d, json_t *list, const struct found_vport *found,
-			struct host_share *share)
+			uint32_t stamp, struct host_share *share)
 {
 	json_t *json;
 	size_t bytes;
@@ -313,6 +313,7 @@ static int append_found(const struct syncd *d, json_t *list, const struct found_
 	r = describe_found(d, found, &json);
 	if (r < 0)
 		return r;
+	set_vport_member(json, "stamp", json_integer(stamp));
 	bytes = json_dumpb(json, NULL, 0, JSON_COMPACT);
 	if (json_array_append_new(list, json) < 0)
 		out_of_memory();
@@ -543,6 +544,7 @@ void remote_count(const struct syncd *d, struct optional_i64 resolved,
 struct sent_vport {
 	struct uuid id;
 	uint64_t hash;
+	uint32_t stamp; /* 0: dfwd does not have the vport */
 	struct host_share *share;
 	int bytes; /* charged to its host's quota; or an error of append_found() */
 };
@@ -599,9 +601,16 @@ static size_t index_of_sent(const struct remote *remote, struct uuid id, bool *f
 	return at;
 }
 
-/* Refunds the vport's bytes to its host's quota. */
-static void leave_share(struct sent_vport *sent)
+static void restamp_sent(struct remote *remote, struct sent_vport *sent, uint32_t stamp)
 {
+	remote->hash += stamp - sent->stamp;
+	sent->stamp = stamp;
+}
+
+/* Takes the vport out of the list's hash, and refunds its bytes to its host's quota. */
+static void withdraw_sent(struct remote *remote, struct sent_vport *sent)
+{
+	restamp_sent(remote, sent, 0);
 	if (sent->bytes > 0)
 		sent->share->bytes -= (size_t)sent->bytes;
 	else if (sent->bytes == -ENOSPC)
@@ -613,14 +622,20 @@ static void leave_share(struct sent_vport *sent)
 static void tell_found(struct syncd *d, const struct found_vport *found, struct sent_vport *sent,
 		       struct message *message)
 {
-	leave_share(sent);
-	sent->hash = hash_of_found(found);
+	const uint64_t hash = hash_of_found(found);
+	const uint32_t stamp = (uint32_t)sync_hash_bytes(&sent->id, sizeof(sent->id), hash) | 1;
+
+	withdraw_sent(&d->remote, sent);
+	sent->hash = hash;
 	sent->share = hostmap_ensure(&d->remote.shares, found->entry.host, sizeof(*sent->share));
 	if (found->entry.host != d->cluster.host || found->duplicate_claim ||
 	    found->host->over_quota)
-		sent->bytes = append_found(d, message->news.changes.vports, found, sent->share);
-	if (sent->bytes > 0)
+		sent->bytes =
+			append_found(d, message->news.changes.vports, found, stamp, sent->share);
+	if (sent->bytes > 0) {
+		restamp_sent(&d->remote, sent, stamp);
 		return;
+	}
 	if (sent->bytes == -ENOSPC) {
 		if (!sent->share->logged)
 			log_error("the vports of host %s take more than %d MiB: further ones are "
@@ -657,7 +672,7 @@ static void list_change(struct syncd *d, struct collection *one, struct uuid id,
 		list_push(NULL, &remote->sent);
 	sent = &remote->sent.items[at];
 	if (!one->nr) {
-		leave_share(sent);
+		withdraw_sent(remote, sent);
 		memmove(sent, sent + 1, (--remote->sent.nr - at) * sizeof(*sent));
 		append_gone(message, id);
 		return;
@@ -742,6 +757,21 @@ static void compare_hosts(struct syncd *d)
 	d->remote.hosts_changed = false;
 }
 
+/* Takes the vports that dfwd has refused out of the hash: sending them again would not help. */
+static void note_invalid(struct remote *remote, const struct string_list *uuids)
+{
+	list_for_each (uuid, uuids) {
+		bool known = false;
+		struct uuid id;
+		size_t at = 0;
+
+		if (uuid_parse(*uuid, id.bytes) == 0)
+			at = index_of_sent(remote, id, &known);
+		if (known)
+			restamp_sent(remote, &remote->sent.items[at], 0);
+	}
+}
+
 static void on_remote_answer(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
@@ -749,6 +779,7 @@ static void on_remote_answer(void *data, int status, const struct dfwd_reply *re
 
 	remote->under_way = false;
 	if (status == 0) {
+		note_invalid(remote, &dfwd_result(link_remote_vports, reply)->invalid);
 		record_duplicates(d, dfwd_result(link_remote_vports, reply)->hosts);
 		return;
 	}
@@ -812,6 +843,21 @@ void remote_vport_changed(struct syncd *d, struct uuid id)
 		remote->all_changed = true;
 	if (!remote->all_changed)
 		*list_push(NULL, &remote->due) = id;
+}
+
+void remote_local_gone(struct syncd *d, struct uuid id)
+{
+	bool known;
+	const size_t at = index_of_sent(&d->remote, id, &known);
+
+	if (known && d->remote.sent.items[at].stamp)
+		d->remote.sent.items[at].hash = 0;
+	remote_vport_changed(d, id);
+}
+
+bool remote_is_settled(const struct syncd *d)
+{
+	return d->saved_registry.whole && !d->remote.changed && !d->remote.under_way;
 }
 
 void remote_hosts_changed(struct syncd *d)

@@ -24,6 +24,7 @@ struct remote {
 	int64_t listens_until_ms; /* the end of a start's wait to hear which hosts are alive */
 	/* when a local vport without a device next counts as stopped, or INT64_MAX */
 	int64_t vm_stopped_ms;
+	uint32_t hash;			 /* the sum of the stamps in `sent` */
 	uint64_t hosts;			 /* hash of the host states that affect their vports */
 	LIST_OF(struct uuid) due;	 /* the vports that must be compared with `sent` */
 	LIST_OF(struct sent_vport) sent; /* the registry as dfwd was told, sorted by id */
@@ -33,6 +34,10 @@ struct remote {
 
 /* The vport is new, changed or gone, in the registry or in this host's dfwd. */
 void remote_vport_changed(struct syncd *d, struct uuid id);
+/* dfwd has removed a vport of this host. Another host's vport of that id is sent again. */
+void remote_local_gone(struct syncd *d, struct uuid id);
+/* Whether dfwd should have exactly the vports that `hash` covers. */
+bool remote_is_settled(const struct syncd *d);
 /* A host's state, certificate or entry has changed, or the trust bundle. */
 void remote_hosts_changed(struct syncd *d);
 /* Any vport may have changed. */

@@ -57,6 +57,7 @@ void vports_remove(struct local_vports *vports, struct uuid id)
 
 	if (!found)
 		return;
+	vports->hash -= (uint32_t)json_number(vports->list[at]->json, "stamp");
 	json_decref(vports->list[at]->json);
 	free(vports->list[at]);
 	memmove(vports->list + at, vports->list + at + 1,

@@ -20,7 +20,7 @@ static void drop_vport(struct syncd *d, struct uuid id)
 	if (!d->cluster.sync)
 		return;
 	datapath_on_gone(d, id);
-	remote_vport_changed(d, id);
+	remote_local_gone(d, id);
 	vport_records_changed(d, id);
 	/* Keep the replication state of a vport that was handed to another host. It expires by
 	 * itself. */
@@ -63,6 +63,8 @@ static int put_vport(struct syncd *d, json_t *json)
 	vport = vports_get(&d->vports, next.id);
 	differs = !vport->json || !same(vport, &next);
 	vport_await_device(d, &next, vport->json ? vport : NULL);
+	d->vports.hash +=
+		(uint32_t)(json_number(json, "stamp") - json_number(vport->json, "stamp"));
 	json_decref(vport->json);
 	*vport = next;
 	if (!d->cluster.sync)

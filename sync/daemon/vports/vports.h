@@ -29,7 +29,8 @@ struct local_vports {
 	struct local_vport **list; /* sorted by id */
 	size_t nr;
 	size_t capacity;
-	bool known; /* dfwd has sent the list since this start */
+	uint32_t hash; /* the sum of their stamps */
+	bool known;    /* dfwd has sent the list since this start */
 	/* dfwd is silent, so other hosts are told that nobody confirms the learned addresses. */
 	bool are_unconfirmed;
 	int64_t confirmation_ms; /* when that follows a change of dfwd's state; 0: there is none */
