@@ -36,13 +36,13 @@ static void survey_tag(struct nsx_writer *writer, struct hash_table *seen, const
 		hash_table_add_name(arena, &writer->bare_tags, arena_lower(arena, tag), writer);
 }
 
-static void survey_name(struct nsx_writer *writer, const char *name)
+static void survey_name(struct nsx_writer *writer, const struct nsx_vm *vm)
 {
 	struct arena *arena = &writer->firewall->arena;
-	const struct nsx_known_name known = {name, nsx_spell_name(arena, name)};
-	struct nsx_known_names *alike =
-		hash_table_add_name(arena, &writer->names_by_lower, arena_lower(arena, known.spelt),
-				    arena_new(arena, struct nsx_known_names, 1));
+	const char *name = vm->name, *lower = arena_lower(arena, nsx_spell_name(arena, name));
+	const struct nsx_known_name known = {name, vm->spelt};
+	struct nsx_known_names *alike = hash_table_add_name(
+		arena, &writer->names_by_lower, lower, arena_new(arena, struct nsx_known_names, 1));
 
 	*list_push(arena, alike) = known;
 	*list_push(arena, &writer->names) = known;
@@ -58,7 +58,7 @@ void nsx_survey_vms(struct nsx_writer *writer)
 	size_t i;
 
 	list_for_each (vm, &writer->export.vms) {
-		survey_name(writer, (*vm)->name);
+		survey_name(writer, *vm);
 		json_array_foreach (json_object_get((*vm)->json, "tags"), i, tag)
 			survey_tag(writer, &seen, tag);
 		list_for_each (segment, &(*vm)->segments) {
@@ -315,9 +315,8 @@ static const char *second_name(struct nsx_writer *writer, const char *spelt)
 	return name;
 }
 
-void nsx_add_vm(struct nsx_writer *writer, const char *name, json_t *members)
+void nsx_add_vm(struct nsx_writer *writer, const char *spelt, json_t *members)
 {
-	const char *spelt = nsx_spell_name(&writer->firewall->arena, name);
 	const char *second = second_name(writer, spelt);
 
 	add_vm_operand(members, spelt, false, false);

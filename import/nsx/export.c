@@ -2,6 +2,7 @@
 /* Collects the objects of NSX from answers of its Policy API: the whole tree of
  * /policy/api/v1/infra, lists of single kinds and their pages, or a file that nests such lists. */
 #include "import/nsx/export.h"
+#include "import/nsx/spelling.h"
 #include "common/base/addr.h"
 #include "common/base/dict.h"
 #include "common/base/util.h"
@@ -328,6 +329,24 @@ static void index_rules(struct nsx_export *export)
 	}
 }
 
+/* Of the VMs whose names dfw spells alike, the first one that runs gets that name. */
+static void spell_vms(struct nsx_export *export)
+{
+	struct arena *arena = &export->firewall->arena;
+	struct hash_table owners = {};
+
+	list_for_each (vm, &export->vms) {
+		(*vm)->spelt = nsx_spell_name(arena, (*vm)->name);
+		if (!nsx_text_is((*vm)->json, "power_state", "VM_STOPPED"))
+			hash_table_add_name(arena, &owners, (*vm)->spelt, *vm);
+	}
+	list_for_each (vm, &export->vms)
+		if (hash_table_add_name(arena, &owners, (*vm)->spelt, *vm) != *vm)
+			(*vm)->spelt = nsx_spell_namesake(
+				arena, (*vm)->spelt,
+				json_text_or((*vm)->json, "external_id", (*vm)->name));
+}
+
 static void add_vms(struct nsx_export *export)
 {
 	struct arena *arena = &export->firewall->arena;
@@ -345,6 +364,7 @@ static void add_vms(struct nsx_export *export)
 		hash_table_add_name(arena, &export->vms_by_name, vm->name, vm);
 		*list_push(arena, &export->vms) = vm;
 	}
+	spell_vms(export);
 	export->lists_vms = export->vms.nr || json_object_get(export->firewall->nsx, LISTS_VMS);
 }
 

@@ -20,6 +20,7 @@
 struct nsx_vm {
 	const json_t *json;
 	const char *name;	     /* as NSX has it */
+	const char *spelt;	     /* its name in dfw, which no other VM has */
 	struct string_list macs;     /* in lower case */
 	struct string_list ips;	     /* without the link-local ones */
 	struct string_list segments; /* the paths of those to which it is attached */

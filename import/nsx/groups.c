@@ -160,7 +160,7 @@ static bool add_static_member(struct group_work *work, const char *id, json_t *m
 
 	work->group->selects_vms = true;
 	if (vm) {
-		nsx_add_vm(writer, vm->name, members);
+		nsx_add_vm(writer, vm->spelt, members);
 		return true;
 	}
 	if (!id || !writer->export.lists_vms)
@@ -351,12 +351,17 @@ static bool add_listed_members(struct group_work *work, const json_t *json, bool
 	if (!vms)
 		vms = json_object_get(json, "members");
 	json_array_foreach (vms, i, member) {
-		const struct nsx_vm *vm =
-			hash_table_find_name(&writer->export.vms_by_name, nsx_name(member));
+		const struct nsx_vm *vm = hash_table_find_name(
+			&writer->export.vms_by_id, json_text_or(member, "external_id", ""));
 
+		if (!vm)
+			vm = hash_table_find_name(&writer->export.vms_by_name, nsx_name(member));
 		if (!all && vm && json_array_size(json_object_get(vm->json, "tags")))
 			continue;
-		nsx_add_vm(writer, nsx_name(member), members);
+		nsx_add_vm(writer,
+			   vm ? vm->spelt
+			      : nsx_spell_name(&writer->firewall->arena, nsx_name(member)),
+			   members);
 		work->group->selects_vms = true;
 	}
 	if (all && !add_each(work, addresses, add_address, members))

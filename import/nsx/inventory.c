@@ -17,21 +17,6 @@ static bool is_stopped(const struct nsx_vm *vm)
 	return nsx_text_is(vm->json, "power_state", "VM_STOPPED");
 }
 
-/* Returns, by each name as dfw spells it, the VM that gets it: the first one that runs. */
-static struct hash_table choose_namesakes(const struct nsx_export *export)
-{
-	struct arena *arena = &export->firewall->arena;
-	struct hash_table chosen = {};
-
-	list_for_each (vm, &export->vms)
-		if (!is_stopped(*vm))
-			hash_table_add_name(arena, &chosen, nsx_spell_name(arena, (*vm)->name),
-					    *vm);
-	list_for_each (vm, &export->vms)
-		hash_table_add_name(arena, &chosen, nsx_spell_name(arena, (*vm)->name), *vm);
-	return chosen;
-}
-
 static void advise_tags(const struct nsx_export *export, const struct nsx_vm *vm, const char *name)
 {
 	struct arena *arena = &export->firewall->arena;
@@ -53,20 +38,20 @@ static void advise_tags(const struct nsx_export *export, const struct nsx_vm *vm
 void nsx_diagnose_vms(const struct nsx_export *export, bool by_name)
 {
 	struct firewall *firewall = export->firewall;
-	const struct hash_table chosen = choose_namesakes(export);
 
 	if (export->vms.nr && !firewall->inventory)
 		diagnose(firewall, RANK_NOTE, "VMs",
 			 "--inventory FILE writes their tags and addresses for `dfwctl vm import`");
 	list_for_each (vm, &export->vms) {
 		const char *name = nsx_spell_name(&firewall->arena, (*vm)->name);
-		const struct nsx_vm *owner = hash_table_find_name(&chosen, name);
 
-		if (owner != *vm && (by_name || firewall->inventory))
-			diagnose(firewall, is_stopped(*vm) ? RANK_NOTE : RANK_WIDER, (*vm)->name,
-				 "another VM has the name %s, and so its groups: rename one", name);
+		if (!streq(name, (*vm)->spelt) && (by_name || firewall->inventory))
+			diagnose(firewall, firewall->inventory ? RANK_NOTE : RANK_WIDER,
+				 (*vm)->name,
+				 "another VM has the name %s, so the rules know this one as %s",
+				 name, (*vm)->spelt);
 		if (!firewall->inventory)
-			advise_tags(export, *vm, name);
+			advise_tags(export, *vm, (*vm)->spelt);
 		else if (!(*vm)->ips.nr && !is_stopped(*vm) && is_workload(*vm))
 			diagnose(firewall, RANK_WIDER, (*vm)->name,
 				 "the files have no address of it, so until it moves in, no rule "
@@ -98,18 +83,16 @@ static char *inventory_row(const struct nsx_export *export, const struct nsx_vm 
 const char *nsx_inventory_text(const struct nsx_export *export)
 {
 	struct arena *arena = &export->firewall->arena;
-	const struct hash_table chosen = choose_namesakes(export);
 	struct string_list rows = {};
 
 	if (!export->lists_vms)
 		return NULL;
 	list_for_each (vm, &export->vms) {
-		const char *name = nsx_spell_name(arena, (*vm)->name);
 		_cleanup_free_ char *row = NULL;
 
-		if (hash_table_find_name(&chosen, name) != *vm || !is_workload(*vm))
+		if (!is_workload(*vm))
 			continue;
-		row = inventory_row(export, *vm, name);
+		row = inventory_row(export, *vm, (*vm)->spelt);
 		*list_push(arena, &rows) = arena_strdup(arena, row);
 	}
 	return arena_printf(arena, "[\n%s\n]\n", strings_joined(arena, &rows, ",\n"));

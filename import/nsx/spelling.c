@@ -68,6 +68,14 @@ const char *nsx_spell_name(struct arena *arena, const char *text)
 	return name;
 }
 
+const char *nsx_spell_namesake(struct arena *arena, const char *name, const char *identity)
+{
+	constexpr int room = DFW_VPORT_NAME_LEN - sizeof("-01234567");
+
+	return arena_printf(arena, "%.*s-%08x", room, name,
+			    policy_rule_id("", arena_lower(arena, identity)));
+}
+
 const char *nsx_spell_segment(struct arena *arena, const char *path)
 {
 	if (begins_with(path, SEGMENTS))

@@ -25,6 +25,8 @@ const char *nsx_spell_value(struct arena *arena, const char *text);
 struct string_entry nsx_spell_tag(struct arena *arena, const char *scope, const char *tag);
 /* Returns the name of a VM, an OS or a computer, with '_' for what a name cannot have. */
 const char *nsx_spell_name(struct arena *arena, const char *text);
+/* Returns the name for a VM whose own is taken: that one with a hash of `identity`. */
+const char *nsx_spell_namesake(struct arena *arena, const char *name, const char *identity);
 /* Returns the value of NSX_TAG_SEGMENT for the segment at this path. */
 const char *nsx_spell_segment(struct arena *arena, const char *path);
 /* Returns all tags that the VM needs in dfw. */

@@ -74,7 +74,7 @@ static void add_vm(struct nsx_verifier *verifier, const struct nsx_vm *vm)
 	struct policy_tag *own = arena_new(arena, struct policy_tag, tags.nr + 1);
 	struct policy_vport vport = {
 		.name = arena_printf(arena, "vm%zu", verifier->vports.nr),
-		.vm = nsx_spell_name(arena, vm->name),
+		.vm = vm->spelt,
 		.tags = own,
 		.addresses = addresses,
 		.here = true,
@@ -246,7 +246,7 @@ static const char *end_text(struct arena *arena, const struct nsx_end *end)
 	addr_format(&end->address, address);
 	if (!end->vm)
 		return arena_strdup(arena, address);
-	return arena_printf(arena, "%s (%s)", nsx_spell_name(arena, end->vm->name), address);
+	return arena_printf(arena, "%s (%s)", end->vm->spelt, address);
 }
 
 static void note_difference(struct nsx_verifier *verifier, const struct nsx_flow *flow,

@@ -92,8 +92,8 @@ json_t *nsx_tag_test(struct nsx_writer *writer, const json_t *condition, struct 
  * another condition. */
 bool nsx_add_name_test(struct nsx_writer *writer, const json_t *condition, json_t *members,
 		       struct nsx_doubt *doubt);
-/* Adds the members for the VM of this name. */
-void nsx_add_vm(struct nsx_writer *writer, const char *name, json_t *members);
+/* Adds the members for the VM that has this name in dfw. */
+void nsx_add_vm(struct nsx_writer *writer, const char *spelt, json_t *members);
 
 /* ---- groups.c -------------------------------------------------------------------------------- */
 

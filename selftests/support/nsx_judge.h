@@ -151,7 +151,7 @@ static inline void judge_free(struct judge *judge)
 /* Returns the name that the import gives the VM's machine. */
 static inline const char *judge_machine(const struct judge *judge, struct arena *arena, int vm)
 {
-	return nsx_spell_name(arena, judge_find_vm(judge, vm)->name);
+	return arena_strdup(arena, judge_find_vm(judge, vm)->spelt);
 }
 
 static inline enum nsx_truth judge_verdict(struct judge *judge, size_t from, size_t to,
