@@ -4,7 +4,9 @@
 #include <ctype.h>
 
 #include "import/assets.h"
+#include "import/nsx/spelling.h"
 #include "import/rvtools.h"
+#include "import/vport_rows.h"
 #include "common/base/addr.h"
 #include "common/base/dict.h"
 #include "common/base/hash_table.h"
@@ -18,16 +20,29 @@
 
 #define PLAIN_KEY "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789_-.:/"
 
+/* A form of file whose columns need no options. */
+struct asset_format {
+	bool (*matches)(const struct table_rows *rows);
+	void (*prepare)(struct arena *arena, struct table_rows *rows,
+			struct asset_columns *columns);
+	void (*describe)(struct arena *arena, json_t *cells, struct asset *asset);
+};
+
+static const struct asset_format rvtools_format = {rvtools_is_sheet, rvtools_prepare,
+						   rvtools_describe};
+static const struct asset_format vports_format = {vport_rows_match, vport_rows_prepare,
+						  vport_rows_describe};
+
 struct asset_reader {
 	struct arena *arena;
 	const char *file;
 	const struct asset_columns *columns;
 	const struct table_row *row;
-	bool is_rvtools;
-	struct string_set found;	/* the wanted columns that some row has */
-	struct string_set lacking;	/* those that some row has not, not even as a null */
-	struct string_set used;		/* the rows' own members, as they spell them */
-	struct string_set used_in_part; /* those of them that are objects with further members */
+	const struct asset_format *format; /* NULL: an ordinary table */
+	struct string_set found;	   /* the wanted columns that some row has */
+	struct string_set lacking;	   /* those that some row has not, not even as a null */
+	struct string_set used;		   /* the rows' own members, as they spell them */
+	struct string_set used_in_part;	   /* those of them that are objects with further members */
 };
 
 static __attribute__((format(printf, 2, 3))) int refuse_row(const struct asset_reader *reader,
@@ -58,6 +73,24 @@ static const char *path_after(const char *path, const char *member)
 	if (*path == '.' && path[1])
 		return path + 1;
 	return *path ? NULL : path;
+}
+
+static json_t *find_cell(json_t *cells, const char *column)
+{
+	const char *header;
+	json_t *cell;
+
+	json_object_foreach (cells, header, cell)
+		if (streq(path_after(column, header), ""))
+			return cell;
+	return nullptr;
+}
+
+const char *asset_cell_text(json_t *cells, const char *column)
+{
+	const char *text = json_string_value(find_cell(cells, column));
+
+	return text && text[0] ? text : nullptr;
 }
 
 /* The values of one column in one row. */
@@ -190,6 +223,14 @@ static struct string_list split_values(struct arena *arena, const struct string_
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
+
+bool asset_address_is_usable(const char *text)
+{
+	struct dfw_addr address;
+
+	return addr_parse(text, &address) == 0 && addr_is_unicast(&address) &&
+	       !addr_is_link_local6(&address) && !begins_with(text, "169.254.");
+}
 
 /* An inventory writes the address of an interface with its subnet's length. */
 static int take_asset_address(const struct asset_reader *reader, const char *text,
@@ -343,14 +384,21 @@ static int read_plain_column(struct asset_reader *reader, const char *column, st
 	if (!reader->columns->network && is_column("network", column))
 		return read_single_cell(reader, column, &asset->network);
 	if (is_column("nics", column) && json_is_array(value)) {
-		asset->is_from_hypervisor = asset->has_all_tags = true;
+		asset->source = SOURCE_NSX;
+		asset->is_from_hypervisor = asset->has_all_tags = asset->is_of_export = true;
 		return read_asset_macs(reader, "nics.mac", asset);
 	}
 	if (is_column("macs", column) && json_is_array(value))
 		return read_asset_macs(reader, column, asset);
 	/* `machine list -j` also tells a machine's state. */
+	if (streq(column, "imported") && json_is_object(value)) {
+		asset->is_retired = json_is_true(json_object_get(value, "retired"));
+		asset->is_quarantined = json_is_true(json_object_get(value, "quarantined"));
+		return 0;
+	}
 	if (json_is_array(json_object_get(reader->row->cells, "ips")) &&
-	    json_is_array(json_object_get(reader->row->cells, "macs")) &&
+	    (json_is_array(json_object_get(reader->row->cells, "macs")) ||
+	     json_is_object(json_object_get(reader->row->cells, "imported"))) &&
 	    word_listed("wave guest conflict", column))
 		return 0;
 	if (is_column("tags", column))
@@ -413,6 +461,49 @@ static int read_plain_columns(struct asset_reader *reader, const struct string_l
 	return 0;
 }
 
+static int read_unnamed_columns(struct asset_reader *reader, const struct string_list *wanted,
+				struct asset *asset)
+{
+	if (!reader->format)
+		return read_plain_columns(reader, wanted, asset);
+	if (reader->format != &vports_format)
+		return 0;
+	asset->has_all_tags = true;
+	return read_whole_tags(reader, "tags", json_object_get(reader->row->cells, "tags"), asset);
+}
+
+/* NetBox numbers its objects. In a spreadsheet, a column "id" alone may number the rows. */
+static void describe_netbox_row(struct arena *arena, json_t *cells, struct asset *asset)
+{
+	static const char *const signs[] = {"status", "url", "primary_ip", "primary_ip4"};
+	const json_t *id = find_cell(cells, "id");
+	const long long serial = json_is_string(id) ? strtoll(json_string_value(id), nullptr, 10)
+						    : json_integer_value(id);
+
+	for (size_t i = 0; serial > 0 && !asset->id && i < ARRAY_SIZE(signs); i++) {
+		if (!find_cell(cells, signs[i]))
+			continue;
+		asset->source = SOURCE_NETBOX;
+		asset->id = arena_printf(arena, SOURCE_NETBOX "/%lld", serial);
+		asset->is_of_export = true;
+	}
+}
+
+static void describe_asset(const struct asset_reader *reader, struct asset *asset)
+{
+	json_t *cells = reader->row->cells;
+
+	asset->uuid = string_or(asset_cell_text(cells, "VM UUID"), asset_cell_text(cells, "uuid"));
+	if (reader->format)
+		reader->format->describe(reader->arena, cells, asset);
+	else if (streq(asset->source, SOURCE_NSX))
+		asset->uuid = string_map_get(&asset->tags, NSX_TAG_ID);
+	else
+		describe_netbox_row(reader->arena, cells, asset);
+	if (asset->uuid)
+		asset->uuid = arena_lower(reader->arena, tag_trim(reader->arena, asset->uuid));
+}
+
 static int read_asset(struct asset_reader *reader, const struct string_list *wanted,
 		      struct asset *asset)
 {
@@ -425,7 +516,7 @@ static int read_asset(struct asset_reader *reader, const struct string_list *wan
 		return refuse_row(reader, "the row has no name in the column \"%.64s\"; see --name",
 				  name_column(columns));
 	asset->line = reader->row->line;
-	asset->uuid = json_text(reader->row->cells, "VM UUID");
+	asset->source = SOURCE_TABLE;
 	if (columns->network)
 		r = read_single_cell(reader, columns->network, &asset->network);
 	for (size_t i = 0; i < columns->ips.nr && r == 0; i++)
@@ -436,10 +527,10 @@ static int read_asset(struct asset_reader *reader, const struct string_list *wan
 		r = read_asset_tag(reader, &columns->tags.items[i], false, asset);
 	for (size_t i = 0; i < columns->lists.nr && r == 0; i++)
 		r = read_asset_tag(reader, &columns->lists.items[i], true, asset);
-	if (r == 0 && !columns->tags.nr && !columns->lists.nr && !reader->is_rvtools)
-		r = read_plain_columns(reader, wanted, asset);
-	asset->is_from_hypervisor |= reader->is_rvtools;
-	asset->has_only_primary_ip = reader->is_rvtools && !columns->macs.nr;
+	if (r == 0 && !columns->tags.nr && !columns->lists.nr)
+		r = read_unnamed_columns(reader, wanted, asset);
+	describe_asset(reader, asset);
+	asset->has_only_primary_ip = reader->format == &rvtools_format && !columns->macs.nr;
 	/* A hypervisor knows no address of a stopped VM, which still has those that it had. */
 	if (asset->is_from_hypervisor && !asset->ips.nr)
 		asset->has_ips = false;
@@ -474,14 +565,14 @@ static bool have_equal_tags(const struct asset *a, const struct asset *b)
 	return a->tags.nr == b->tags.nr;
 }
 
-/* Whether the rows describe two NICs of one VM. Otherwise a name that is repeated is an error. */
+/* Whether the rows describe two NICs of one VM. They have the same name and ids. */
 static bool is_further_nic(const struct asset *first, const struct asset *asset)
 {
 	const bool has_other_address =
 		asset->ips.nr && !string_list_has(&first->ips, asset->ips.items[0]);
 
 	return (has_other_address || asset->is_from_hypervisor) && have_equal_tags(first, asset) &&
-	       streq(first->network, asset->network) && streq(first->uuid, asset->uuid);
+	       streq(first->network, asset->network);
 }
 
 static void join_nics(struct arena *arena, struct assets *assets)
@@ -490,11 +581,14 @@ static void join_nics(struct arena *arena, struct assets *assets)
 	size_t nr = 0;
 
 	list_for_each (asset, assets) {
-		struct asset *first = hash_table_find_name(&by_name, asset->name);
+		const char *key =
+			arena_printf(arena, "%s\n%s\n%s\n%s", asset->name, asset->source,
+				     string_or(asset->uuid, ""), string_or(asset->id, ""));
+		struct asset *first = hash_table_find_name(&by_name, key);
 
 		if (!first || !is_further_nic(first, asset)) {
 			assets->items[nr] = *asset;
-			hash_table_add_name(arena, &by_name, asset->name, &assets->items[nr++]);
+			hash_table_add_name(arena, &by_name, key, &assets->items[nr++]);
 			continue;
 		}
 		list_for_each (ip, &asset->ips)
@@ -502,8 +596,30 @@ static void join_nics(struct arena *arena, struct assets *assets)
 		list_for_each (mac, &asset->macs)
 			string_list_add(arena, &first->macs, *mac);
 		first->has_ips |= asset->has_ips;
+		first->is_stopped &= asset->is_stopped;
+		first->is_quarantined |= asset->is_quarantined;
 	}
 	assets->nr = nr;
+}
+
+/* Names in other scripts are spelt alike, so an asset that has nothing else is known by a hash. */
+static void spell_name(struct arena *arena, struct asset *asset)
+{
+	asset->given_name = asset->name;
+	if (strpbrk(asset->name, "/=") && !asset->is_of_export && !asset->is_from_hypervisor)
+		return;
+	asset->name = nsx_spell_name(arena, asset->name);
+	if (!streq(asset->name, asset->given_name) && !asset->uuid && !asset->id && !asset->macs.nr)
+		asset->id = nsx_spell_namesake(arena, "name", asset->given_name);
+}
+
+const char *asset_identity(const struct asset *asset)
+{
+	if (asset->uuid)
+		return asset->uuid;
+	if (asset->macs.nr)
+		return asset->macs.items[0];
+	return string_or(asset->id, asset->given_name);
 }
 
 static int read_assets(struct asset_reader *reader, const struct table_rows *rows,
@@ -525,9 +641,11 @@ static int read_assets(struct asset_reader *reader, const struct table_rows *row
 	list_for_each (column, &wanted)
 		if (!dict_has(&reader->found, *column) && dict_has(&reader->lacking, *column))
 			return refuse_row(reader, "no row has the column \"%.64s\"", *column);
-	if (!reader->is_rvtools)
+	if (!reader->format)
 		assets->unused = list_unused(reader, rows);
 	join_nics(reader->arena, assets);
+	list_for_each (asset, assets)
+		spell_name(reader->arena, asset);
 	return 0;
 }
 
@@ -540,9 +658,12 @@ int assets_read(struct arena *arena, const char *file, const char *text, size_t 
 	int r = table_file_read(arena, file, text, bytes, string_or(columns->name, "name"), &rows);
 
 	*assets = (struct assets){};
-	reader.is_rvtools = r == 0 && rvtools_is_sheet(&rows);
-	if (reader.is_rvtools)
-		rvtools_prepare(arena, &rows, &chosen);
+	if (r == 0 && rvtools_format.matches(&rows))
+		reader.format = &rvtools_format;
+	else if (r == 0 && !columns->name && vports_format.matches(&rows))
+		reader.format = &vports_format;
+	if (reader.format)
+		reader.format->prepare(arena, &rows, &chosen);
 	if (r == 0)
 		r = read_assets(&reader, &rows, assets);
 	dict_clear(&reader.found);

@@ -9,6 +9,13 @@
 
 struct tag_spellings;
 
+/* The kinds of sources. */
+#define SOURCE_TABLE   "table" /* any file that is none of the others */
+#define SOURCE_RVTOOLS "rvtools"
+#define SOURCE_NSX     "nsx"
+#define SOURCE_NETBOX  "netbox"
+#define SOURCE_CLUSTER "cluster"
+
 /* Which columns to use. Their names match regardless of case, and '_' matches a space. In JSON, a
  * name such as "role.slug" leads into objects and arrays. */
 struct asset_columns {
@@ -26,16 +33,23 @@ struct asset_columns {
 
 struct asset {
 	unsigned int line;
-	const char *name;
+	const char *name;	/* as dfw spells it; or a VM's id, or machine/NAME */
+	const char *given_name; /* as the file has it */
 	struct string_map tags; /* the value of an empty cell is NULL */
 	bool has_ips;		/* the row has a cell for addresses, perhaps an empty one */
 	struct string_list ips; /* without the lengths of their subnets */
 	struct string_list macs;
 	const char *network; /* NULL: the row has no such cell */
-	const char *uuid;    /* tells two VMs of one name apart; may be NULL */
-	/* It is a row of RVTools or of `import nsx`, and so may lack addresses. */
+	const char *source;  /* its kind, and ':' with the server if the row names that */
+	const char *uuid;    /* in lower case; may be NULL */
+	const char *id;	     /* unique only within its source, and may be reused; may be NULL */
+	bool is_of_export; /* files of this form list all that their source has, unless filtered */
+	bool is_stopped;
+	bool is_quarantined;
+	bool is_retired; /* it is a row of `machine list` that says so */
+	/* It is a row of RVTools, `import nsx` or `vport list`, and so may lack addresses. */
 	bool is_from_hypervisor;
-	bool has_all_tags;	  /* it is a row of `import nsx` */
+	bool has_all_tags;	  /* it is a row of `import nsx` or `vport list` */
 	bool has_only_primary_ip; /* it is a row of RVTools' vInfo */
 };
 
@@ -49,5 +63,14 @@ struct assets {
  * fail() with `file` and the line. */
 int assets_read(struct arena *arena, const char *file, const char *text, size_t bytes,
 		const struct asset_columns *columns, struct assets *assets);
+
+/* Returns the text that best tells the asset from others of its name. */
+const char *asset_identity(const struct asset *asset);
+
+/* For the readers of formats: returns a text cell, by its header in any case. NULL if it is missing
+ * or empty. */
+const char *asset_cell_text(json_t *cells, const char *column);
+/* Whether an address that a hypervisor reports is one by which other machines reach the VM. */
+bool asset_address_is_usable(const char *text);
 
 #endif

@@ -4,6 +4,7 @@
 #include "common/base/addr.h"
 #include "common/base/util.h"
 #include "import/nsx/spelling.h"
+#include "libdfw/model/vports/tag_syntax.h"
 
 #define NAME_COLUMN "VM"
 #define MAC_COLUMN  "Mac Address"
@@ -42,12 +43,14 @@ static bool is_true(json_t *cells, const char *column)
 	return false;
 }
 
-static bool is_link_local(const char *text)
+/* Any other text that is no address is left for the reader to refuse. */
+static bool is_useless(const char *text)
 {
 	struct dfw_addr address;
 
-	return begins_with(text, "169.254.") ||
-	       (addr_parse(text, &address) == 0 && addr_is_link_local6(&address));
+	if (addr_parse(text, &address) < 0)
+		return strcasecmp(text, "unknown") == 0;
+	return !asset_address_is_usable(text);
 }
 
 static void tidy_addresses(struct arena *arena, json_t *cells, const char *column)
@@ -57,7 +60,7 @@ static void tidy_addresses(struct arena *arena, json_t *cells, const char *colum
 	for (char *rest = arena_strdup(arena, json_text_or(cells, column, "")); rest;) {
 		const char *word = strsep(&rest, ", ");
 
-		if (word[0] && strcasecmp(word, "unknown") != 0 && !is_link_local(word))
+		if (word[0] && !is_useless(word))
 			*list_push(arena, &kept) = word;
 	}
 	json_object_set_new(cells, column, json_string(strings_joined(arena, &kept, ",")));
@@ -79,16 +82,31 @@ void rvtools_prepare(struct arena *arena, struct table_rows *rows, struct asset_
 	if (!columns->macs.nr && macs)
 		*list_push(arena, &columns->macs) = macs;
 	list_for_each (row, rows) {
-		const char *name = json_text_or(row->cells, names, "");
-
 		if (is_true(row->cells, "Template") || is_true(row->cells, "SRM Placeholder"))
 			continue;
-		if (name[0])
-			json_object_set_new(row->cells, names,
-					    json_string(nsx_spell_name(arena, name)));
 		list_for_each (header, &addresses)
 			tidy_addresses(arena, row->cells, *header);
 		rows->items[nr_kept++] = *row;
 	}
 	rows->nr = nr_kept;
+}
+
+void rvtools_describe(struct arena *arena, json_t *cells, struct asset *asset)
+{
+	const char *server = asset_cell_text(cells, "VI SDK Server");
+	const char *id = asset_cell_text(cells, "VM ID");
+	const char *power = tag_trim(arena, string_or(asset_cell_text(cells, "Powerstate"), ""));
+
+	asset->source = SOURCE_RVTOOLS;
+	if (server)
+		asset->source = arena_printf(arena, SOURCE_RVTOOLS ":%.48s",
+					     nsx_spell_name(arena, tag_trim(arena, server)));
+	if (id)
+		asset->id = arena_printf(arena, "vsphere/%.64s", tag_trim(arena, id));
+	asset->is_stopped = strcasecmp(power, "poweredOn") != 0;
+	asset->is_from_hypervisor = true;
+	/* Other sheets, such as vSnapshot, list only some VMs. */
+	for (size_t i = 0; i < ARRAY_SIZE(address_columns); i++)
+		if (header_of(cells, address_columns[i]))
+			asset->is_of_export = true;
 }

@@ -448,6 +448,9 @@ static int read_machine_object(struct arena *arena, const json_t *object,
 	settings->wave = string_or(machine->wave, "");
 	settings->network = string_or(machine->network, "");
 	settings->tags = &machine->tags;
+	settings->imported = machine->imported;
+	if (!machine->imported)
+		settings->imported = arena_new(arena, struct machine_import, 1);
 	return 0;
 }
 

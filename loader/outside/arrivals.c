@@ -29,6 +29,15 @@ struct vm_origin *arrival_origin_of(struct arena *arena, const struct machine *m
 	return origin;
 }
 
+static struct vm_origin *unannounced_origin(struct arena *arena, const char *machine)
+{
+	struct vm_origin *origin = arena_new(arena, struct vm_origin, 1);
+
+	origin->machine = machine;
+	origin->unannounced = true;
+	return origin;
+}
+
 /* Returns NULL if there is no such machine. */
 static struct vm_origin *saved_origin(struct db *db, struct arena *arena, const char *name)
 {
@@ -44,6 +53,7 @@ static struct vm_origin *saved_origin(struct db *db, struct arena *arena, const 
 	if (!machine)
 		return NULL;
 	origin = arrival_origin_of(arena, machine);
+	origin->unannounced = machine_import_of(machine).quarantined;
 	origin->clock = facts_newest(&facts);
 	return origin;
 }
@@ -68,6 +78,7 @@ struct guest {
 	struct db *db;
 	struct arena *arena;
 	struct string_list macs;    /* of all its NICs */
+	struct string_list ipv4;    /* likewise */
 	struct vm_origin *has_been; /* the machine that one of its NICs has been taken for */
 	bool is_owned;
 };
@@ -76,9 +87,14 @@ static void add_nic(struct guest *guest, const struct vport_spec *spec)
 {
 	struct vm_origin *origin = vm_origin_of(guest->arena, spec);
 	const struct string_list macs = spec_mac_texts(guest->arena, spec);
+	const struct policy_vport vport = vport_of_spec(spec);
 
 	list_for_each (mac, &macs)
 		*list_push(guest->arena, &guest->macs) = *mac;
+	for (size_t i = 0; i < vport.nr_addresses; i++)
+		if (addr_is_v4(&vport.addresses[i]))
+			*list_push(guest->arena, &guest->ipv4) = addr_format(
+				&vport.addresses[i], arena_alloc(guest->arena, ADDR_TEXT_LEN));
 	if (origin && !origin->unannounced && !guest->has_been)
 		guest->has_been = origin;
 }
@@ -106,12 +122,36 @@ static struct vm_origin *find_by_mac(const struct guest *guest)
 				return saved_origin(guest->db, guest->arena, machine->name);
 			if (unannounced && strcmp(unannounced->machine, machine->name) < 0)
 				continue;
-			unannounced = arena_new(guest->arena, struct vm_origin, 1);
-			unannounced->machine = machine->name;
-			unannounced->unannounced = true;
+			unannounced = unannounced_origin(guest->arena, machine->name);
 		}
 	}
 	return unannounced;
+}
+
+/* Whether both lists have items, and none in common. */
+static bool contradict(const struct string_list *one, const struct string_list *other)
+{
+	list_for_each (item, one)
+		if (string_list_has(other, *item))
+			return false;
+	return one->nr && other->nr;
+}
+
+/* Whether an inventory has listed the guest before it existed. A tenant can choose any name. */
+static bool is_expected(const struct guest *guest, const struct vm_nic *nic)
+{
+	const struct machine *machine = saved_machine(guest->db, guest->arena, nic->vm);
+	const struct machine_guest *other;
+	struct hash_table guests;
+
+	if (!machine || guest->is_owned || !machine_import_of(machine).expected ||
+	    machine_import_of(machine).retired)
+		return false;
+	if (contradict(&guest->macs, &machine->macs) || contradict(&guest->ipv4, &machine->ips))
+		return false;
+	guests = saved_machine_guests(guest->db, guest->arena, machine->name);
+	other = hash_table_find_name(&guests, machine->name);
+	return !other || streq(other->id, nic->vm_id);
 }
 
 static struct vm_origin *find_origin(const struct vport_editor *editor, struct arena *arena,
@@ -122,8 +162,8 @@ static struct vm_origin *find_origin(const struct vport_editor *editor, struct a
 		.db = editor->instance->db, .arena = arena, .is_owned = is_tenants(spec)};
 	const struct vm_record record = vm_record_of(arena, spec);
 	const char *named = vm_record_get(&record, MACHINE_SETTING);
-	const struct vm_vports siblings =
-		vm_vports_of(editor, arena, vm_nic_of_spec(arena, spec).vm_id, spec->name);
+	const struct vm_nic nic = vm_nic_of_spec(arena, spec);
+	const struct vm_vports siblings = vm_vports_of(editor, arena, nic.vm_id, spec->name);
 
 	add_nic(&guest, spec);
 	list_for_each (sibling, &siblings)
@@ -137,9 +177,11 @@ static struct vm_origin *find_origin(const struct vport_editor *editor, struct a
 		/* The VM keeps the tags of a deleted machine until arrival_settle() has run. */
 		if (!machine)
 			return guest.has_been;
-		if (machine->wave && !named)
+		if (!named && (machine->wave || machine_import_of(machine).expected))
 			named = machine->name;
 	}
+	if (!named && is_expected(&guest, &nic))
+		named = nic.vm;
 	if (named)
 		return saved_origin(guest.db, arena, named);
 	return find_by_mac(&guest);
@@ -149,13 +191,17 @@ static struct vm_origin *find_origin(const struct vport_editor *editor, struct a
 static bool may_have_origin(const struct vport_editor *editor, struct arena *arena,
 			    const struct vport_spec *spec)
 {
+	uint8_t namesake[16];
+
 	if (spec_is_host(spec))
 		return false;
 	if (vm_origin_of(arena, spec))
 		return true;
 	if (!machine_set_size(editor->realised->remote.machines))
 		return false;
+	machine_uuid(spec->vm[0] ? spec->vm : spec->name, namesake);
 	return tags_get(spec->tags, spec->nr_tags, MACHINE_TAG) ||
+	       machine_set_find(editor->realised->remote.machines, namesake) ||
 	       saved_facts_last_key(editor->instance->db, arena, INDEX_MAC);
 }
 

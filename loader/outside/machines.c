@@ -10,6 +10,7 @@
 #include "loader/outside/arrivals.h"
 #include "loader/state/vports.h"
 #include "loader/vms/given_tags.h"
+#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 
 int machines_open(struct realised *realised)
@@ -113,6 +114,8 @@ static int apply_settings(struct arena *arena, struct machine *machine,
 		machine->wave = settings->wave[0] ? settings->wave : NULL;
 	if (settings->network)
 		machine->network = settings->network[0] ? settings->network : NULL;
+	if (settings->imported)
+		machine->imported = settings->imported->source ? settings->imported : nullptr;
 	if (settings->tags)
 		machine->tags = *settings->tags;
 	machine->tags = tags_after(arena, &machine->tags, &settings->tag_changes);
@@ -153,90 +156,221 @@ static int apply_edit(struct given_tags *tags, const struct machine_edit *edit,
 	if (edit->action == MACHINE_DEL)
 		return 0;
 	change->after = arena_new(arena, struct machine, 1);
-	change->after->name = change->name;
 	if (change->before)
 		*change->after = *change->before;
+	change->after->name = change->name;
 	r = read_given_tags(tags, change->after, &settings);
 	if (r < 0)
 		return r;
 	return apply_settings(arena, change->after, &settings);
 }
 
-/* Begins the text of the failure `r` with the place of the edit, if it has one. */
-static int at_place(const struct machine_edit *edit, int r)
-{
-	if (!edit->place)
-		return r;
-	return fail_invalid("%.256s: %s", edit->place, failure_text(r));
-}
-
 /* ---- Checks ---------------------------------------------------------------------------------- */
+
+/* The text of a failure has room for these, and for a last line. */
+constexpr size_t FAULTS_BYTES = 1700;
+
+struct planned_edit {
+	const struct machine_edit *edit;
+	struct machine_change change;
+};
+
+struct planned_edits {
+	LIST_OF(struct planned_edit *);
+};
 
 struct machine_plan {
 	struct arena *arena;
 	const struct realised *realised;
 	struct given_tags *tags;
-	struct machine_change_list changes;
-	struct hash_table edits; /* maps the name of a machine to its struct machine_edit */
-	struct hash_table changes_by_name, changes_by_mac; /* those that leave a machine */
-	struct hash_table copied; /* the machines' new addresses that their own VMs have */
-	struct machine_set *after;
+	struct hash_table vacated; /* the edits that rename or delete a machine, by its name */
+	struct planned_edits all;
+	struct hash_table by_name; /* struct planned_edit, unless it deletes its machine */
+	struct hash_table by_new_address, by_mac; /* struct planned_edits */
+	struct hash_table on_vports;		  /* the machines' new addresses that vports have */
+	struct string_list faults, notes;
 };
 
-static int plan_edit(struct machine_plan *plan, struct machine_edit *edit)
+static const char *at_place(const struct machine_plan *plan, const struct machine_edit *edit,
+			    const char *text)
 {
-	struct machine_change change = {.name = machine_plain_name(edit->settings.name)};
+	if (!edit->place)
+		return arena_strdup(plan->arena, text);
+	return arena_printf(plan->arena, "%.256s: %s", edit->place, text);
+}
+
+static void add_fault(struct machine_plan *plan, const struct machine_edit *edit, const char *text)
+{
+	*list_push(plan->arena, &plan->faults) = at_place(plan, edit, text);
+}
+
+static int refuse_faults(const struct machine_plan *plan)
+{
+	struct string_list shown = {};
+	size_t bytes = 0;
+
+	list_for_each (fault, &plan->faults) {
+		bytes += strlen(*fault) + 1;
+		if (bytes <= FAULTS_BYTES || !shown.nr)
+			*list_push(plan->arena, &shown) = *fault;
+	}
+	if (shown.nr < plan->faults.nr) {
+		const size_t nr_more = plan->faults.nr - shown.nr;
+
+		*list_push(plan->arena, &shown) =
+			arena_printf(plan->arena, "and %zu more", nr_more);
+	}
+	return fail_invalid("%s", strings_joined(plan->arena, &shown, "\n"));
+}
+
+/* Returns the name that the edit takes from a machine, or NULL. */
+static const char *name_vacated_by(const struct machine_edit *edit)
+{
+	if (edit->formerly)
+		return machine_plain_name(edit->formerly);
+	if (edit->action == MACHINE_DEL)
+		return machine_plain_name(edit->settings.name);
+	return nullptr;
+}
+
+/* A name that one edit vacates is free for another, so machines can swap their names. */
+static int plan_edit(struct machine_plan *plan, const struct machine_edit *edit)
+{
+	struct planned_edit *planned = arena_new(plan->arena, struct planned_edit, 1);
+	const char *name = machine_plain_name(edit->settings.name),
+		   *vacated = name_vacated_by(edit);
+	struct machine_change *change = &planned->change;
+	struct db *db = plan->realised->instance->db;
 	int r;
 
-	if (hash_table_add_name(plan->arena, &plan->edits, change.name, edit) != edit)
-		return fail_invalid("machine %.80s is given twice", change.name);
-	change.before = saved_machine(plan->realised->instance->db, plan->arena, change.name);
-	r = apply_edit(plan->tags, edit, &change);
-	if (r == 0 && !record_equal(optional_machine, &change.before, &change.after))
-		*list_push(plan->arena, &plan->changes) = change;
-	return r;
+	*planned = (struct planned_edit){edit, {.name = name}};
+	if (vacated && hash_table_find_name(&plan->vacated, vacated) != edit)
+		return fail_invalid("machine %.80s is given twice", vacated);
+	if (edit->action != MACHINE_DEL &&
+	    hash_table_add_name(plan->arena, &plan->by_name, name, planned) != planned)
+		return fail_invalid("machine %.80s is given twice", name);
+	if (!hash_table_find_name(&plan->vacated, name))
+		change->before = saved_machine(db, plan->arena, name);
+	if (vacated && change->before)
+		return fail_invalid("there is a machine %s already", name);
+	if (vacated)
+		change->before = saved_machine(db, plan->arena, vacated);
+	if (vacated && !change->before)
+		return fail_invalid("there is no machine \"%.80s\"", vacated);
+	r = apply_edit(plan->tags, edit, change);
+	if (r < 0)
+		return r;
+	/* An import may retire a machine and prune it at once. */
+	if (!change->after && edit->settings.imported)
+		change->before->imported = edit->settings.imported;
+	if (!record_equal(optional_machine, &change->before, &change->after))
+		*list_push(plan->arena, &plan->all) = planned;
+	return 0;
+}
+
+static bool is_imported(const struct planned_edit *planned)
+{
+	return planned->edit->settings.imported && planned->change.after->imported;
+}
+
+static struct string_list list_without(struct arena *arena, const struct string_list *list,
+				       const char *item)
+{
+	struct string_list rest = {};
+
+	list_for_each (other, list)
+		if (!streq(*other, item))
+			*list_push(arena, &rest) = *other;
+	return rest;
+}
+
+/* Refuses an address or a MAC of `items`. An import goes without it, so that no other row suffers. */
+static void deny_item(struct machine_plan *plan, const struct planned_edit *planned,
+		      struct string_list *items, const char *item, const char *reason)
+{
+	const char *text =
+		arena_printf(plan->arena, "machine %s: %s", planned->change.name, reason);
+
+	if (!is_imported(planned)) {
+		add_fault(plan, planned->edit, text);
+	} else if (string_list_has(items, item)) {
+		*items = list_without(plan->arena, items, item);
+		*list_push(plan->arena, &plan->notes) = at_place(
+			plan, planned->edit, arena_printf(plan->arena, "%s; it is left out", text));
+	}
+}
+
+static void deny_address(struct machine_plan *plan, const struct planned_edit *planned,
+			 const struct dfw_addr *address, const char *owner)
+{
+	char text[ADDR_TEXT_LEN];
+
+	addr_format(address, text);
+	deny_item(plan, planned, &planned->change.after->ips, text,
+		  arena_printf(plan->arena, "address %s belongs to %s", text, owner));
 }
 
 /* Whether the machine had the address before the change, in the same address space. */
-static bool had_address(const struct machine_plan *plan, const struct policy_vport *machine,
-			const struct dfw_addr *address)
+static bool had_address(const struct machine_plan *plan, const struct machine_change *change,
+			const struct policy_vport *machine, const struct dfw_addr *address)
 {
 	const struct remote_vport *old;
 	uint8_t uuid[16];
 
-	machine_uuid(machine_plain_name(machine->name), uuid);
+	if (!change->before)
+		return false;
+	if (machine_import_of(change->before).retired && !machine_import_of(change->after).retired)
+		return false;
+	machine_uuid(change->before->name, uuid);
 	old = machine_set_find(plan->realised->remote.machines, uuid);
 	return old && vports_meet(&old->vport, machine) &&
 	       addr_listed(old->vport.addresses, old->vport.nr_addresses, address);
 }
 
-static int refuse_address(const struct machine_plan *plan, const char *name,
-			  const struct dfw_addr *address, const char *owner)
+static void check_shared_address(struct machine_plan *plan, const struct planned_edit *planned,
+				 const struct dfw_addr *address, const struct remote_vport *other)
 {
+	const char *party = conflict_party(other->vport.name, plan->arena);
 	char text[ADDR_TEXT_LEN];
 
-	return at_place(hash_table_find_name(&plan->edits, name),
-			fail_invalid("machine %s: address %s belongs to %s", name,
-				     addr_format(address, text), owner));
+	if (vport_doubt(&other->vport))
+		return;
+	if (!is_imported(planned)) {
+		deny_address(plan, planned, address, party);
+		return;
+	}
+	*list_push(plan->arena, &plan->notes) = at_place(
+		plan, planned->edit,
+		arena_printf(plan->arena,
+			     "machine %s shares %s with %s; if a rule tells them apart, it "
+			     "gets only denials",
+			     planned->change.name, addr_format(address, text), party));
 }
 
-static int check_candidate(const struct machine_plan *plan, const struct candidate *candidate)
+static void check_candidate(struct machine_plan *plan, const struct machine_set *after,
+			    const struct candidate *candidate)
 {
 	const struct policy_vport *machine = candidate->vport;
+	const struct planned_edit *planned =
+		hash_table_find_name(&plan->by_name, machine_plain_name(machine->name));
 
-	for (size_t i = 0; i < machine->nr_addresses; i++) {
+	for (size_t i = 0; planned && i < machine->nr_addresses; i++) {
 		const struct dfw_addr *address = &machine->addresses[i];
-		const char *owner = "another vport or machine";
+		const char *owner = "another vport";
+		const struct remote_vport *other;
 
-		if (vport_keeps(machine, i) || had_address(plan, machine, address))
+		if (had_address(plan, &planned->change, machine, address) ||
+		    hash_table_find(&plan->on_vports, address, sizeof(*address)))
 			continue;
-		if (hash_table_find(&plan->copied, address, sizeof(*address)))
-			continue;
+		other = machine_set_other_owner(after, vport_space(machine, 0), address,
+						machine->name);
 		if (candidate->address == address)
 			owner = conflict_party(candidate_conflict(candidate).vport, plan->arena);
-		return refuse_address(plan, machine_plain_name(machine->name), address, owner);
+		if (other && candidate->address != address)
+			check_shared_address(plan, planned, address, other);
+		else if (!vport_keeps(machine, i))
+			deny_address(plan, planned, address, owner);
 	}
-	return 0;
 }
 
 /* A vport of any host. */
@@ -254,53 +388,55 @@ static bool is_copy_of(const struct known_vport *known, const struct machine *ma
 	return streq(vport_machine_name(&known->vport), machine->name);
 }
 
-/* Refuses a machine's new address that the vport has, unless its VM is a copy of that machine. */
-static int check_vports_address(struct machine_plan *plan, const struct known_vport *known,
-				uint64_t space, const struct dfw_addr *address)
+/* Denies machines a new address that the vport has, unless its VM is a copy of that machine. */
+static void check_vports_address(struct machine_plan *plan, const struct known_vport *known,
+				 uint64_t space, const struct dfw_addr *address)
 {
-	const struct remote_vport *owner = machine_set_owner(plan->after, space, address);
-	const struct machine_change *change;
+	const struct space_address key = {*address, space};
+	const struct planned_edits *takers =
+		hash_table_find(&plan->by_new_address, &key, sizeof(key));
 
-	if (!owner || had_address(plan, &owner->vport, address))
-		return 0;
-	change = hash_table_find_name(&plan->changes_by_name, vport_vm_name(&owner->vport));
-	if (!is_copy_of(known, change->after))
-		return refuse_address(plan, change->name, address,
-				      conflict_party(known->vport.name, plan->arena));
-	hash_table_add(plan->arena, &plan->copied, address, sizeof(*address), plan);
-	return 0;
+	for (size_t i = 0; takers && i < takers->nr; i++) {
+		hash_table_add(plan->arena, &plan->on_vports, address, sizeof(*address), plan);
+		if (!is_copy_of(known, takers->items[i]->change.after))
+			deny_address(plan, takers->items[i], address,
+				     conflict_party(known->vport.name, plan->arena));
+	}
 }
 
-/* Refuses a change that would put the vport's running VM into quarantine for its MAC. */
-static int check_vports_mac(const struct machine_plan *plan, const struct known_vport *known,
-			    const char *mac)
+/* Denies machines a MAC that would put the vport's running VM into quarantine. */
+static void check_vports_mac(struct machine_plan *plan, const struct known_vport *known,
+			     const char *mac)
 {
-	const struct machine_change *change = hash_table_find_name(&plan->changes_by_mac, mac);
-	const struct machine *before;
+	const struct planned_edits *takers = hash_table_find_name(&plan->by_mac, mac);
 
-	if (!change || change->after->wave || !known->runs)
-		return 0;
-	before = change->before;
-	if (before && !before->wave && string_list_has(&before->macs, mac))
-		return 0;
-	return at_place(hash_table_find_name(&plan->edits, change->name),
-			fail_invalid("machine %s: VM %s runs with its MAC %s, and would be in "
-				     "quarantine unless the machine is in a wave",
-				     change->name, vport_vm_name(&known->vport), mac));
+	for (size_t i = 0; takers && known->runs && i < takers->nr; i++) {
+		const struct machine_change *change = &takers->items[i]->change;
+		const struct machine *before = change->before;
+
+		if (change->after->wave)
+			continue;
+		if (before && !before->wave && string_list_has(&before->macs, mac))
+			continue;
+		deny_item(plan, takers->items[i], &change->after->macs, mac,
+			  arena_printf(
+				  plan->arena,
+				  "VM %s runs with its MAC %s, and would be in quarantine unless "
+				  "the machine is in a wave",
+				  vport_vm_name(&known->vport), mac));
+	}
 }
 
-static int check_vport(struct machine_plan *plan, const struct known_vport *known)
+static void check_vport(struct machine_plan *plan, const struct known_vport *known)
 {
 	const struct policy_vport *vport = &known->vport;
-	int r = 0;
 
-	for (size_t i = 0; i < known->macs.nr && r == 0; i++)
-		r = check_vports_mac(plan, known, known->macs.items[i]);
+	list_for_each (mac, &known->macs)
+		check_vports_mac(plan, known, *mac);
 	for (size_t k = 0; k < vport_nr_spaces(vport); k++)
-		for (size_t i = 0; i < vport->nr_addresses && r == 0; i++)
-			r = check_vports_address(plan, known, vport_space(vport, k),
-						 &vport->addresses[i]);
-	return r;
+		for (size_t i = 0; i < vport->nr_addresses; i++)
+			check_vports_address(plan, known, vport_space(vport, k),
+					     &vport->addresses[i]);
 }
 
 static struct string_list remote_macs(struct arena *arena, const struct remote_vport *remote)
@@ -314,137 +450,195 @@ static struct string_list remote_macs(struct arena *arena, const struct remote_v
 	return macs;
 }
 
-static int check_vports(struct machine_plan *plan)
+static void check_vports(struct machine_plan *plan)
 {
 	const struct remote_vports *remote = &plan->realised->remote;
 	const struct vports *own = plan->realised->vports;
 	struct arena *arena = plan->arena;
-	int r = 0;
 
-	for (size_t i = 0; i < own->nr && r == 0; i++) {
+	for (size_t i = 0; i < own->nr; i++) {
 		const struct vport_spec *spec = own->list[i]->spec;
 		const struct known_vport known = {vport_of_spec(spec), spec_mac_texts(arena, spec),
 						  spec->attached && !spec->no_carrier};
 
-		r = check_vport(plan, &known);
+		check_vport(plan, &known);
 	}
-	for (size_t i = 0; i < remote->nr && r == 0; i++) {
+	for (size_t i = 0; i < remote->nr; i++) {
 		const struct remote_vport *other = remote->list[i];
 		struct known_vport known = {other->vport,
 					    .runs = other->liveness == LIVENESS_DEVICE};
 
-		if (plan->changes_by_mac.nr)
+		if (plan->by_mac.nr)
 			known.macs = remote_macs(arena, other);
 		if (other->liveness != LIVENESS_ENDED)
-			r = check_vport(plan, &known);
+			check_vport(plan, &known);
 	}
-	return r;
 }
 
 /* A guest must be one machine. Replicas outside may have their original's MAC. */
-static int check_wave(const struct machine_plan *plan, const struct machine *machine,
-		      const char *mac, struct hash_table *announced)
+static void check_wave(struct machine_plan *plan, const struct planned_edit *planned,
+		       const char *mac, struct hash_table *announced)
 {
 	const struct machine_list sharers =
 		saved_machines_with_mac(plan->realised->instance->db, plan->arena, mac);
-	const struct machine *other =
-		hash_table_add_name(plan->arena, announced, mac, (void *)machine);
+	struct machine *machine = planned->change.after;
+	const struct machine *other = hash_table_add_name(plan->arena, announced, mac, machine);
 
 	list_for_each (sharer, &sharers)
-		if (sharer->wave && !hash_table_find_name(&plan->edits, sharer->name))
+		if (sharer->wave && !hash_table_find_name(&plan->by_name, sharer->name) &&
+		    !hash_table_find_name(&plan->vacated, sharer->name))
 			other = sharer;
-	if (other == machine)
-		return 0;
-	return fail_invalid("machine %s has the MAC %s, and so has %s of wave %s: only one of them "
-			    "can be in a wave",
-			    machine->name, mac, other->name, other->wave);
+	if (other != machine)
+		add_fault(plan, planned->edit,
+			  arena_printf(
+				  plan->arena,
+				  "machine %s has the MAC %s, and so has %s of wave %s: only one "
+				  "of them can be in a wave",
+				  machine->name, mac, other->name, other->wave));
 }
 
-static int index_changes(struct machine_plan *plan)
+static void index_edit(struct machine_plan *plan, struct hash_table *index, const void *key,
+		       size_t bytes, struct planned_edit *planned)
+{
+	struct planned_edits *list = hash_table_add(
+		plan->arena, index, key, bytes, arena_new(plan->arena, struct planned_edits, 1));
+
+	*list_push(plan->arena, list) = planned;
+}
+
+static void index_new_addresses(struct machine_plan *plan, struct planned_edit *planned)
+{
+	const struct policy_vport vport = machine_as_vport(plan->arena, planned->change.after);
+
+	for (size_t i = 0; i < vport.nr_addresses; i++) {
+		const struct space_address key = {vport.addresses[i], vport_space(&vport, 0)};
+
+		if (!had_address(plan, &planned->change, &vport, &key.address))
+			index_edit(plan, &plan->by_new_address,
+				   arena_copy(plan->arena, &key, sizeof(key)), sizeof(key),
+				   planned);
+	}
+}
+
+static void index_changes(struct machine_plan *plan)
 {
 	struct hash_table announced = {};
 
-	list_for_each (change, &plan->changes) {
-		const struct machine *machine = change->after;
+	list_for_each (planned, &plan->all) {
+		const struct machine *before = (*planned)->change.before;
+		const struct machine *machine = (*planned)->change.after;
 
 		if (!machine)
 			continue;
-		hash_table_add_name(plan->arena, &plan->changes_by_name, change->name, change);
+		index_new_addresses(plan, *planned);
 		list_for_each (mac, &machine->macs) {
-			const int r =
-				machine->wave ? check_wave(plan, machine, *mac, &announced) : 0;
-
-			if (r < 0)
-				return r;
-			hash_table_add_name(plan->arena, &plan->changes_by_mac, *mac, change);
+			if (machine->wave)
+				check_wave(plan, *planned, *mac, &announced);
+			if (!before || !string_list_has(&before->macs, *mac) ||
+			    (before->wave && !machine->wave))
+				index_edit(plan, &plan->by_mac, *mac, strlen(*mac), *planned);
 		}
 	}
-	return 0;
 }
 
-/* Refuses a new address of a machine that would not count for it. */
-static int check_new_addresses(const struct machine_plan *plan)
+static struct machine_change_list list_changes(const struct machine_plan *plan)
+{
+	struct machine_change_list changes = {};
+
+	list_for_each (planned, &plan->all)
+		if (!record_equal(optional_machine, &(*planned)->change.before,
+				  &(*planned)->change.after))
+			*list_push(plan->arena, &changes) = (*planned)->change;
+	return changes;
+}
+
+/* The inventory knows a machine by its name, so a rename deletes one record and writes another. */
+static struct machine_change_list changes_by_name(struct arena *arena,
+						  const struct machine_change_list *changes)
+{
+	struct hash_table before = {}, after = {};
+	struct machine_change_list writes = {};
+
+	list_for_each (change, changes) {
+		if (change->before)
+			hash_table_add_name(arena, &before, change->before->name, change->before);
+		if (change->after)
+			hash_table_add_name(arena, &after, change->name, change->after);
+	}
+	list_for_each (change, changes) {
+		if (change->before && !hash_table_find_name(&after, change->before->name))
+			*list_push(arena, &writes) = (struct machine_change){
+				.name = change->before->name, .before = change->before};
+		if (change->after)
+			*list_push(arena, &writes) = (struct machine_change){
+				change->name, hash_table_find_name(&before, change->name),
+				change->after};
+	}
+	return writes;
+}
+
+/* Checks the number of machines, and the new addresses that would not count for theirs. */
+static int check_outcome(struct machine_plan *plan)
 {
 	const struct realised *realised = plan->realised;
+	const struct machine_change_list changes = list_changes(plan);
+	const struct machine_change_list writes = changes_by_name(plan->arena, &changes);
 	const struct vports *own = realised->vports;
 	const struct vport_spec **specs =
 		arena_new(plan->arena, const struct vport_spec *, own->nr);
-	_cleanup_(listing_free) struct listing listing = {};
 	struct remote_vports remote = realised->remote;
+	_cleanup_machine_set_ struct machine_set *after =
+		machine_set_after(remote.machines, &writes);
+	_cleanup_(listing_free) struct listing listing = {};
 	int r;
 
+	if (machine_set_size(after) > MAX(machine_set_size(remote.machines), (size_t)MACHINES_MAX))
+		return fail_invalid("there can be at most %d machines outside", MACHINES_MAX);
+	if (!plan->by_new_address.nr)
+		return 0;
 	for (size_t i = 0; i < own->nr; i++)
 		specs[i] = own->list[i]->spec;
-	remote.machines = plan->after;
+	remote.machines = after;
 	r = inventory_list(&listing, realised->policy, specs, own->nr, &remote);
 	if (r < 0)
 		return fail_errno(r, "cannot list the vports");
-	for (size_t i = 0; i < listing.nr_candidates && r == 0; i++)
+	for (size_t i = 0; i < listing.nr_candidates; i++)
 		if (vport_is_machine(&listing.vports[i]))
-			r = check_candidate(plan, &listing.candidates[i]);
-	return r;
-}
-
-static bool changes_identities(const struct machine_change_list *changes)
-{
-	list_for_each (change, changes) {
-		const struct machine *before = change->before, *after = change->after;
-
-		if (after && (!before || !streq(before->network, after->network) ||
-			      !record_equal(string_list, &before->ips, &after->ips) ||
-			      !record_equal(string_list, &before->macs, &after->macs) ||
-			      (before->wave && !after->wave)))
-			return true;
-	}
-	return false;
+			check_candidate(plan, after, &listing.candidates[i]);
+	return 0;
 }
 
 int machines_plan(const struct realised *realised, struct given_tags *tags,
-		  const struct machine_edit_list *edits, struct machine_change_list *changes)
+		  const struct machine_edit_list *edits, struct planned_machines *planned)
 {
-	_cleanup_machine_set_ struct machine_set *after = NULL;
-	const struct machine_set *before = realised->remote.machines;
 	struct machine_plan plan = {.arena = tags->arena, .realised = realised, .tags = tags};
-	int r;
+	int r = 0;
 
+	list_for_each (edit, edits)
+		if (name_vacated_by(edit))
+			hash_table_add_name(plan.arena, &plan.vacated, name_vacated_by(edit), edit);
 	list_for_each (edit, edits) {
-		r = plan_edit(&plan, edit);
-		if (r < 0)
-			return at_place(edit, r);
+		const int refused = plan_edit(&plan, edit);
+
+		/* A failed precondition has a status of its own. */
+		if (refused < 0 && edit->if_match)
+			return refused;
+		if (refused < 0)
+			add_fault(&plan, edit, failure_text(refused));
 	}
-	*changes = plan.changes;
-	if (!changes->nr)
-		return 0;
-	plan.after = after = machine_set_after(before, changes);
-	if (machine_set_size(after) > MAX(machine_set_size(before), (size_t)MACHINES_MAX))
-		return fail_invalid("there can be at most %d machines outside", MACHINES_MAX);
-	r = index_changes(&plan);
-	if (r < 0 || !changes_identities(changes))
-		return r;
-	r = check_vports(&plan);
+	index_changes(&plan);
+	if (plan.by_new_address.nr || plan.by_mac.nr)
+		check_vports(&plan);
+	if (plan.all.nr)
+		r = check_outcome(&plan);
 	if (r < 0)
 		return r;
-	return check_new_addresses(&plan);
+	if (plan.faults.nr)
+		return refuse_faults(&plan);
+	planned->changes = list_changes(&plan);
+	planned->writes = changes_by_name(plan.arena, &planned->changes);
+	planned->notes = plan.notes;
+	return 0;
 }
 
 /* ---- What the gate sees ---------------------------------------------------------------------- */
@@ -492,17 +686,47 @@ static void propose_guests(struct db *db, struct arena *arena, const struct mach
 	}
 }
 
+/* The gate compares machines by their names, so it gets a renamed one under its former name. */
+static void propose_rename(struct arena *arena, const struct machine_change *change,
+			   struct machine_change_list *proposed, struct proposed_retags *retagged)
+{
+	struct machine *kept = arena_copy(arena, change->after, sizeof(*kept));
+	struct policy_vport *pair = arena_new(arena, struct policy_vport, 2);
+
+	kept->name = change->before->name;
+	*list_push(arena, proposed) = (struct machine_change){kept->name, change->before, kept};
+	if (machine_import_of(kept).retired)
+		return;
+	pair[0] = machine_as_vport(arena, change->before);
+	pair[1] = machine_as_vport(arena, change->after);
+	pair[1].vm = vport_vm_name(&pair[1]);
+	*list_push(arena, retagged) = (struct proposed_retag){&pair[0], &pair[1]};
+}
+
 struct machine_set *machines_propose(const struct realised *realised, struct arena *arena,
 				     const struct machine_change_list *changes,
 				     struct proposed_retags *retagged)
 {
 	struct machine_change_list proposed = {};
+	struct hash_table former = {};
 
+	list_for_each (change, changes)
+		if (change->before)
+			hash_table_add_name(arena, &former, change->before->name, change);
 	list_for_each (change, changes) {
 		const struct machine *before = change->before, *after = change->after;
 
-		if (after || !has_moved_in(realised, arena, before))
-			*list_push(arena, &proposed) = *change;
+		if (!before && hash_table_find_name(&former, change->name))
+			continue;
+		/* Whoever deletes a retired machine can only mean its denials. */
+		if (!after &&
+		    (machine_import_of(before).retired || has_moved_in(realised, arena, before)))
+			continue;
+		if (before && after && !streq(before->name, after->name)) {
+			propose_rename(arena, change, &proposed, retagged);
+			continue;
+		}
+		*list_push(arena, &proposed) = *change;
 		if (before && after && !record_equal(string_map, &before->tags, &after->tags))
 			propose_guests(realised->instance->db, arena, after, retagged);
 	}
@@ -561,6 +785,12 @@ static const char *describe_unannounced(struct db *db, struct arena *arena,
 	const char *what = "MAC", *remedy;
 	char text[ADDR_TEXT_LEN];
 
+	if (machine && machine_import_of(machine).quarantined)
+		return arena_printf(arena,
+				    "VM %s is in quarantine, as in the cluster that it comes from; "
+				    "import that one's list again, or run `dfwctl machine set %s "
+				    "--forget-source`",
+				    nic->vm, machine->name);
 	if (addr_is_unicast(&conflict->address))
 		what = arena_printf(arena, "address %s", addr_format(&conflict->address, text));
 	if (addr_is_unicast(&conflict->address) || (machine && machine->wave))

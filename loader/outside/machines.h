@@ -14,9 +14,17 @@ struct realised;
 /* Reads the saved machines. Returns 0 or fail(). */
 int machines_open(struct realised *realised);
 
-/* Turns the edits into changes, and checks those. It changes nothing. Returns 0 or fail(). */
+struct planned_machines {
+	struct machine_change_list changes; /* one for each machine, which may change its name */
+	struct machine_change_list writes;  /* the same, with one for each name */
+	struct string_list notes;	    /* on the addresses and MACs that others have, too */
+};
+
+/* Turns the edits into changes, and checks those. It changes nothing. An import's edit goes without
+ * what a vport has, and may share an address with other machines. Returns 0, or fail() with a line
+ * for each fault. */
 int machines_plan(const struct realised *realised, struct given_tags *tags,
-		  const struct machine_edit_list *edits, struct machine_change_list *changes);
+		  const struct machine_edit_list *edits, struct planned_machines *planned);
 
 struct proposed_retags {
 	LIST_OF(struct proposed_retag);
@@ -28,7 +36,7 @@ struct machine_set *machines_propose(const struct realised *realised, struct are
 				     const struct machine_change_list *changes,
 				     struct proposed_retags *retagged);
 
-/* Puts changes into force. */
+/* Puts changes into force. None of them is a rename. */
 void machines_enforce(struct realised *realised, const struct machine_change_list *changes);
 /* Puts the saved machines into force, in place of all others. Returns 0 or fail(). */
 int machines_reload(struct realised *realised);

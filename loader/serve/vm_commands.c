@@ -153,10 +153,11 @@ static int set_vms_here(const struct dfwd_request *request, struct arena *arena,
 		r = vm_edit_check(&edit, force);
 	if (r < 0)
 		return r;
-	*answer = (struct vm_batch_answer){.changed = edit.changed.nr || edit.machines.nr,
+	*answer = (struct vm_batch_answer){.changed = edit.changed.nr || edit.machines.changes.nr,
 					   .vports = edit.vports,
 					   .earlier = edit.changed,
-					   .machines = edit.machines,
+					   .machines = edit.machines.changes,
+					   .notes = edit.machines.notes,
 					   .needs_host = ends_commit_confirm(&edit)};
 	if (arguments->dry_run)
 		return vm_edit_try(&edit);
@@ -182,8 +183,9 @@ static int write_machines(const struct dfwd_request *request, struct arena *aren
 		r = vm_edit_check(&edit, force);
 	if (r == 0 && !arguments->options.dry_run)
 		r = vm_edit_commit(&edit, &request->reply->call->audited, &request->reply->errors);
-	answer->outcome = (struct machine_outcome){edit.machines.nr || edit.is_written,
-						   edit.machines, arguments->options.dry_run};
+	answer->outcome =
+		(struct machine_outcome){edit.machines.changes.nr || edit.is_written,
+					 edit.machines.changes, arguments->options.dry_run};
 	answer->fact = edit.fact;
 	return r;
 }

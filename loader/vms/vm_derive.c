@@ -455,7 +455,7 @@ static bool has_mac_among(const struct vport_spec *spec, const struct string_set
 void vm_derive_note_machines(struct vport_editor *editor, const struct machine_change_list *changes)
 {
 	_cleanup_selection_ struct vport_selection selection = {};
-	_cleanup_dict_ struct string_set macs = {};
+	_cleanup_dict_ struct string_set macs = {}, expected = {};
 	_cleanup_arena_ struct arena arena = {};
 	const struct vports *own = editor->vports;
 	struct vm_nics guests;
@@ -468,13 +468,18 @@ void vm_derive_note_machines(struct vport_editor *editor, const struct machine_c
 			      arena_printf(&arena, UNANNOUNCED_TAG "=%s", change->name));
 		for (size_t i = 0; change->after && i < change->after->macs.nr; i++)
 			string_set_add(&macs, change->after->macs.items[i]);
+		if (change->after && machine_import_of(change->after).expected)
+			string_set_add(&expected, change->name);
 	}
 	guests = store_select_nics(editor->instance->db, &arena, &selection);
 	list_for_each (nic, &guests)
 		vm_derive_note(editor, nic->vm_id);
-	for (size_t i = 0; dict_size(&macs) && i < own->nr; i++)
-		if (has_mac_among(own->list[i]->spec, &macs))
-			vm_derive_note(editor, vm_nic_of_spec(&arena, own->list[i]->spec).vm_id);
+	for (size_t i = 0; (dict_size(&macs) || dict_size(&expected)) && i < own->nr; i++) {
+		const struct vm_nic nic = vm_nic_of_spec(&arena, own->list[i]->spec);
+
+		if (has_mac_among(own->list[i]->spec, &macs) || dict_has(&expected, nic.vm))
+			vm_derive_note(editor, nic.vm_id);
+	}
 }
 
 int vm_derive_due(struct vport_editor *editor)

@@ -662,9 +662,9 @@ static int pass_gate(const struct vm_edit *edit, struct force force)
 	list_for_each (nic, &edit->remote)
 		*list_push(edit->arena, &retagged) = (struct proposed_retag){
 			as_peer(edit->arena, nic->old), as_peer(edit->arena, nic->spec)};
-	if (edit->machines.nr)
-		machines = machines_propose(edit->editor->realised, edit->arena, &edit->machines,
-					    &retagged);
+	if (edit->machines.writes.nr)
+		machines = machines_propose(edit->editor->realised, edit->arena,
+					    &edit->machines.changes, &retagged);
 	proposed.machines = machines;
 	proposed.retagged = retagged.items;
 	proposed.nr_retagged = retagged.nr;
@@ -692,7 +692,7 @@ int vm_edit_check(const struct vm_edit *edit, struct force force)
 		r = check_change(edit->editor, &edit->changes.items[i]);
 	for (size_t i = 0; i < edit->remote.nr && r == 0; i++)
 		r = check_remote_change(edit->editor, &edit->remote.items[i]);
-	if (r == 0 && (edit->changed.nr || edit->machines.nr))
+	if (r == 0 && (edit->changed.nr || edit->machines.writes.nr))
 		r = pass_gate(edit, force);
 	return r;
 }
@@ -732,7 +732,7 @@ static void complete_audited(struct arena *arena, struct audited_vm *vm,
 
 static bool begins_records(const struct vm_edit *edit)
 {
-	list_for_each (change, &edit->machines)
+	list_for_each (change, &edit->machines.writes)
 		if (!change->before)
 			return true;
 	list_for_each (change, &edit->changed)
@@ -748,7 +748,7 @@ static int write_facts(const struct vm_edit *edit, struct fact_writer *writer)
 		vm_derive_adopt(writer, nic->entry, nic->old);
 		vm_facts_write(writer, nic->old, nic->spec, FROM_COMMAND, false);
 	}
-	list_for_each (change, &edit->machines)
+	list_for_each (change, &edit->machines.writes)
 		saved_machine_write(writer, change);
 	if (!writer->nr_written)
 		return 0;
@@ -801,8 +801,8 @@ static int enforce_others(struct vm_edit *edit)
 {
 	struct vport_editor *editor = edit->editor;
 
-	machines_enforce(editor->realised, &edit->machines);
-	vm_derive_note_machines(editor, &edit->machines);
+	machines_enforce(editor->realised, &edit->machines.writes);
+	vm_derive_note_machines(editor, &edit->machines.writes);
 	list_for_each (nic, &edit->remote)
 		vm_derive_note(editor, vm_nic_of_spec(edit->arena, nic->old).vm_id);
 	vm_derive_due(editor);
@@ -820,7 +820,7 @@ int vm_edit_commit(struct vm_edit *edit, struct audited_request *audited,
 	struct audited_vm_list vms = {};
 	int r;
 
-	if (!edit->changed.nr && !edit->machines.nr && !edit->disputed.nr)
+	if (!edit->changed.nr && !edit->machines.writes.nr && !edit->disputed.nr)
 		return 0;
 	list_for_each (change, &edit->changes)
 		list_push(edit->arena, &vms)->before =
@@ -837,10 +837,10 @@ int vm_edit_commit(struct vm_edit *edit, struct audited_request *audited,
 	audit_add_vm_changes(audited, &vms);
 	if (r < 0 && !edit->is_written)
 		return r;
-	if (edit->machines.nr)
-		machine_changes_audit(audited, &edit->machines);
+	if (edit->machines.writes.nr)
+		machine_changes_audit(audited, &edit->machines.writes);
 	edit->editor->vports->news.has_facts |= edit->is_written;
-	if (edit->machines.nr || edit->remote.nr) {
+	if (edit->machines.writes.nr || edit->remote.nr) {
 		const int enforced = enforce_others(edit);
 
 		if (r == 0)

@@ -7,6 +7,7 @@
  * return 0 or fail(). */
 
 #include "libdfw/control/audit_log.h"
+#include "loader/outside/machines.h"
 #include "loader/vms/given_tags.h"
 #include "loader/vms/vm_records.h"
 #include "ops/vports/vms.h"
@@ -39,7 +40,7 @@ struct vm_edit {
 	struct changed_vport_list changed; /* both */
 	struct string_set planned;	   /* the names of all that are meant */
 	struct string_list vports;	   /* the same, in the order of the plans */
-	struct machine_change_list machines;
+	struct planned_machines machines;
 	LIST_OF(struct disputed_record) disputed;
 	bool is_written;  /* the commit has changed the inventory */
 	const char *fact; /* in a cluster: one that it has written */

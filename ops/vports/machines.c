@@ -23,6 +23,18 @@ RECORD_DEFINE(machine_answer, MACHINE_ANSWER_FIELDS);
 
 /* ---- machine-list, machine-show -------------------------------------------------------------- */
 
+static const char *describe_disputed(struct arena *arena, const struct machine *machine,
+				     uint32_t disputed)
+{
+	struct string_list addresses = {};
+
+	for (size_t i = 0; i < machine->ips.nr; i++)
+		if (disputed >> i & 1)
+			*list_push(arena, &addresses) = machine->ips.items[i];
+	return arena_printf(arena, "what it shares with others gets " AMBIGUOUS_TEXT ": %s",
+			    strings_joined(arena, &addresses, ", "));
+}
+
 static int describe_machine(struct db *db, struct arena *arena, const struct machine *machine,
 			    const struct hash_table *guests, struct machine_info *info)
 {
@@ -33,6 +45,8 @@ static int describe_machine(struct db *db, struct arena *arena, const struct mac
 	info->guest = hash_table_find_name(guests, machine->name);
 	if (conflict && conflict->loss != LOSS_NONE)
 		info->conflict = conflict_text_of_machine(conflict, arena);
+	else if (conflict && conflict->disputed_addresses && !machine_import_of(machine).retired)
+		info->conflict = describe_disputed(arena, machine, conflict->disputed_addresses);
 	return r;
 }
 

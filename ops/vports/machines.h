@@ -43,6 +43,8 @@ ENUM_DECLARE(machine_action);
 	F(optional_string, network, OPERATOR, "its network; \"\": the default one",               \
 	  .omit_empty = true)                                                                     \
 	F(optional_string_map, tags, OPERATOR, "all its tags", .omit_empty = true)                \
+	F(optional_machine_import, imported, OPERATOR,                                            \
+	  "all that an import says of it; {}: nothing", .omit_empty = true)                       \
 	F(value_changes, values, OPERATOR, "", .embedded = true)                                  \
 	F(tag_changes, tag_changes, OPERATOR, "sets single tags; null removes one",               \
 	  .omit_empty = true)
@@ -53,6 +55,8 @@ RECORD_DECLARE(machine_settings, MACHINE_SETTINGS_FIELDS);
 	F(machine_action, action, OPERATOR,                                                   \
 	  "put (the default) adds the machine or changes it; add and set do only one of the " \
 	  "two; del deletes it")                                                              \
+	F(optional_string, formerly, OPERATOR, "its present name, if it is to be renamed",    \
+	  .omit_empty = true)                                                                 \
 	F(optional_string, if_match, OPERATOR, "the ETag that the machine must have",         \
 	  .omit_empty = true)                                                                 \
 	F(optional_string, place, OPERATOR, "begins an error about this edit, as FILE:LINE",  \

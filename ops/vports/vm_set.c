@@ -522,6 +522,7 @@ static int make_result(const struct vm_job *job, struct vm_set_result *result)
 
 	result->changed = job->answer.changed;
 	result->machines = job->answer.machines;
+	result->notes = job->answer.notes;
 	wait_for_answer(job, &job->answer, &result->lagging);
 	list_for_each (vport, &job->answer.earlier)
 		dict_put(&changed, vport->vport, vport);

@@ -99,12 +99,14 @@ int vm_check_base(const char *vport, uint32_t version, struct optional_i64 base)
 	F(force, force, TENANT, FORCE_HELP, .omit_empty = true)
 RECORD_DECLARE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
 
-#define VM_SET_RESULT_FIELDS(F)                                                        \
-	F(boolean, changed, TENANT, "false: all were like this already")               \
-	F(machine_change_list, machines, OPERATOR, "the machines outside that change", \
-	  .omit_empty = true)                                                          \
-	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)               \
-	F(vport_edit_result_list, vports, TENANT,                                      \
+#define VM_SET_RESULT_FIELDS(F)                                                               \
+	F(boolean, changed, TENANT, "false: all were like this already")                      \
+	F(machine_change_list, machines, OPERATOR, "the machines outside that change",        \
+	  .omit_empty = true)                                                                 \
+	F(string_list, notes, OPERATOR,                                                       \
+	  "the addresses and MACs of imported machines that others have", .omit_empty = true) \
+	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)                      \
+	F(vport_edit_result_list, vports, TENANT,                                             \
 	  "each NIC, as from vport-set; after a dry run only its name and changed")
 RECORD_DECLARE(vm_set_result, VM_SET_RESULT_FIELDS);
 OPERATION_DECLARE(vm_set, vm_set_arguments, vm_set_result);
@@ -135,6 +137,8 @@ RECORD_DECLARE(vm_batch, VM_BATCH_FIELDS);
 	F(changed_vport_list, earlier, OPERATOR, "those that have changed")                       \
 	F(machine_change_list, machines, OPERATOR, "the machines that have changed",              \
 	  .omit_empty = true)                                                                     \
+	F(string_list, notes, OPERATOR,                                                           \
+	  "the addresses and MACs of imported machines that others have", .omit_empty = true)     \
 	F(optional_string, fact, OPERATOR, "one that the change has added to the inventory",      \
 	  .omit_empty = true)                                                                     \
 	F(boolean, needs_host, OPERATOR, "it ends a commit-confirm, which only this host can do", \

@@ -676,14 +676,13 @@ static void test_import_refusals(void)
 {
 	/* Each follows two rows that are in order. */
 	static const char *const cases[][2] = {
-		{"nosuch,1,",
-		 "inventory:4: there is no VM \"nosuch\", and a machine outside needs"},
 		{"twin,1,", "inventory:4: several VMs are called twin"},
 		{"manual/vm3,2,", "inventory:4: line 2 describes \"manual/vm3\" already"},
 		{"machine/box,2,10.9.1.2", "inventory:4: line 3 describes"},
 		{"solo,1,", "inventory:4: solo is a VM and a machine outside"},
-		{"other,1,10.77.0.2", "inventory:4: machine other: address 10.77.0.2 belongs to"},
-		{"other,1,10.9.1.1", "address 10.9.1.1 belongs to machine"},
+		{"other,1,10.9.1.256", "inventory:4: \"10.9.1.256\" is not an IP address"},
+		{"other,1,224.0.0.1",
+		 "inventory:4: machine \"other\": \"224.0.0.1\" is not a single"},
 		{"shelf=1,1,10.9.1.2", "inventory:4:"},
 		{"vm1,1,,more", "inventory:4:"},
 	};
@@ -701,6 +700,9 @@ static void test_import_refusals(void)
 				" --outside", 2, cases[i][1]));
 		CHECK(import_fails("name,shelf,ip\nvm3,1,\nbox,1,10.9.1.1\n", "", 2,
 				   "inventory:3: there is no VM \"box\""));
+		CHECK(import_fails(
+			"name,shelf\nvm3,1\nnosuch,1\n", " --outside", 2,
+			"inventory:3: there is no VM \"nosuch\", and a machine outside needs"));
 		CHECK(nothing_is_imported() && does("machine del solo"));
 	}
 	TEST("with a host away, an import names it, and it gets its part when it returns")

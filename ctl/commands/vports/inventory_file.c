@@ -5,6 +5,7 @@
 #include "common/base/json.h"
 #include "ctl/cli/input.h"
 #include "ctl/cli/output.h"
+#include "import/nsx/spelling.h"
 #include "libdfw/model/vports/machines.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/machine_tags.h"
@@ -111,13 +112,23 @@ static void describe_vm(const struct listed_nics *nics, const struct asset *asse
 				    record_encode(string_list, &asset->ips));
 }
 
-static json_t *machine_entry(struct arena *arena, const struct asset *asset)
+/* `names` has those of the earlier entries. */
+static json_t *machine_entry(struct arena *arena, struct asset *asset, struct hash_table *names)
 {
-	json_t *entry = must_have(
-		json_pack("{s:s, s:o}", "name",
-			  arena_printf(arena, POLICY_MACHINE "%s", machine_plain_name(asset->name)),
-			  "ips", record_encode(string_list, &asset->ips)));
+	struct machine_import imported = {.source = asset->source,
+					  .retired = asset->is_retired,
+					  .quarantined = asset->is_quarantined};
+	const char *name = machine_plain_name(asset->name);
+	json_t *entry;
 
+	if (hash_table_add_name(arena, names, name, asset) != asset) {
+		imported.vm = name;
+		name = nsx_spell_namesake(arena, name, asset_identity(asset));
+	}
+	entry = must_have(json_pack("{s:s, s:o, s:o}", "name",
+				    arena_printf(arena, POLICY_MACHINE "%s", name), "ips",
+				    record_encode(string_list, &asset->ips), "imported",
+				    record_encode(machine_import, &imported)));
 	change_tags(entry, asset);
 	if (asset->network && asset->network[0])
 		json_object_set_new(entry, "network", json_string(asset->network));
@@ -127,6 +138,7 @@ static json_t *machine_entry(struct arena *arena, const struct asset *asset)
 enum exit_status inventory_file_join(struct arena *arena, const char *file, json_t *vports)
 {
 	const struct hash_table vms = index_vms(arena, vports);
+	struct hash_table names = {};
 	struct assets assets;
 	const enum exit_status status =
 		inventory_file_read(arena, file, &(struct asset_columns){}, &assets);
@@ -139,8 +151,9 @@ enum exit_status inventory_file_join(struct arena *arena, const char *file, json
 		if (nics)
 			describe_vm(nics, asset);
 		else if (asset->ips.nr)
-			json_array_append_new(vports, machine_entry(arena, asset));
-		else if (!asset->is_from_hypervisor && !asset->macs.nr)
+			json_array_append_new(vports, machine_entry(arena, asset, &names));
+		else if (!asset->is_from_hypervisor && !asset->is_of_export && !asset->macs.nr &&
+			 !asset->has_ips)
 			return input_error("%s:%u: --vports has no VM \"%.80s\", and a machine "
 					   "outside needs an address",
 					   file, asset->line, asset->name);

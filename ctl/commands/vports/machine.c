@@ -25,6 +25,10 @@ const char *machine_state_text(struct arena *arena, const struct machine_info *i
 	const struct machine_guest *guest = info->guest;
 	const char *vm;
 
+	if (!guest && machine_import_of(&info->machine).retired)
+		return "retired; it keeps only its denials";
+	if (!guest && machine_import_of(&info->machine).quarantined)
+		return "in quarantine in its own cluster";
 	if (!guest)
 		return "outside";
 	vm = arena_printf(arena, "VM %s", guest->vm);
@@ -35,6 +39,11 @@ const char *machine_state_text(struct arena *arena, const struct machine_info *i
 	if (guest->unannounced)
 		return arena_printf(arena, "in quarantine as %s, which came unannounced", vm);
 	return arena_printf(arena, "moved in as %s", vm);
+}
+
+static bool has_state(const struct machine_info *info)
+{
+	return info->guest || machine_has_only_denials(&info->machine);
 }
 
 static enum exit_status print_machines(const struct invocation *call,
@@ -54,7 +63,7 @@ static enum exit_status print_machines(const struct invocation *call,
 		table_cell(table, COLOR_NONE, "%s", tags_text(&arena, &machine->tags));
 		if (info->conflict)
 			table_cell(table, COLOR_RED, "conflict: %s", info->conflict);
-		else if (info->guest)
+		else if (has_state(info))
 			table_cell(table, COLOR_NONE, "%s", machine_state_text(&arena, info));
 		else
 			table_cell(table, COLOR_NONE, "filtered at its peers");
@@ -77,13 +86,15 @@ static enum exit_status print_machine(const struct invocation *call,
 
 	(void)call;
 	printf("machine %s: %s\n", machine->name,
-	       info->guest ? machine_state_text(&arena, info)
-			   : "outside; only its peers' vports filter its traffic");
+	       has_state(info) ? machine_state_text(&arena, info)
+			       : "outside; only its peers' vports filter its traffic");
 	printf("  IP addresses  %s\n", strings_joined(&arena, &machine->ips, " "));
 	if (machine->macs.nr)
 		printf("  MACs          %s\n", strings_joined(&arena, &machine->macs, " "));
 	if (machine->wave)
 		printf("  wave          %s\n", machine->wave);
+	if (machine->imported)
+		printf("  source        %s\n", machine->imported->source);
 	if (machine->network)
 		printf("  network       %s\n", machine->network);
 	printf("  tags          %s\n", tags_text(&arena, &machine->tags));
@@ -119,6 +130,13 @@ static struct string_list words_of_machine(struct arena *arena, const struct mac
 		*list_push(arena, &words) = arena_printf(arena, "network %s", machine->network);
 	list_for_each (tag, &machine->tags)
 		*list_push(arena, &words) = arena_printf(arena, "%s=%s", tag->key, tag->value);
+	if (!machine->imported)
+		return words;
+	*list_push(arena, &words) = arena_printf(arena, "source %s", machine->imported->source);
+	if (machine->imported->retired)
+		*list_push(arena, &words) = "retired";
+	if (machine->imported->quarantined)
+		*list_push(arena, &words) = "quarantined";
 	return words;
 }
 
@@ -129,8 +147,11 @@ void machine_changes_print(const struct machine_outcome *outcome)
 		const struct string_list before = words_of_machine(&arena, change->before);
 		const struct string_list after = words_of_machine(&arena, change->after);
 		const char *done = change->before ? "changed" : "added";
+		const char *name = change->before ? change->before->name : change->name;
 
-		printf("machine %s %s%s:", change->name, outcome->dry_run ? "would be " : "",
+		if (!streq(name, change->name))
+			done = arena_printf(&arena, "renamed to %s", change->name);
+		printf("machine %s %s%s:", name, outcome->dry_run ? "would be " : "",
 		       change->after ? done : "deleted");
 		list_for_each (word, &before)
 			if (!string_list_has(&after, *word))
@@ -163,6 +184,8 @@ static enum exit_status run_machine_edit(const struct invocation *call)
 		status = vport_take_values(call, arguments);
 	if (status != EXIT_DONE)
 		return status;
+	if (streq(call->command->operation, "machine-set") && given(call, "--forget-source"))
+		json_object_set_new(arguments, "imported", json_object());
 	return run_operation(call, TAKE_PTR(arguments), print_outcome_stub);
 }
 
@@ -201,6 +224,8 @@ static const struct option_spec set_options[] = {
 		    .repeats = true),
 	VALUE_OPTIONS,
 	TEXT_OPTION("--network", "NAME", "its network; '' for the default one"),
+	{.name = "--forget-source",
+	 .help = "drop what imports have said of it: its ids, retirement and quarantine"},
 	DRY_RUN_OPTION,
 	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),
 };

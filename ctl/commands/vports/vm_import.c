@@ -8,16 +8,16 @@
 #include "ctl/commands/vports/machine.h"
 #include "common/base/hash_table.h"
 #include "ctl/commands/vports/inventory_file.h"
-#include "import/nsx/spelling.h"
+#include "import/machine_rows.h"
+#include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/settings.h"
+#include "libdfw/model/vports/vm.h"
 #include "policy/machine_tags.h"
 #include "ops/vports/vms.h"
 #include "ctl/commands/vports/vport.h"
 #include "ctl/cli/remote.h"
 #include "libdfw/model/policy/tag_spellings.h"
 #include "ops/rpc/instance.h"
-
-#define MAX_ERRORS 20 /* further ones are only counted */
 
 #define RETAGGED_VM_FIELDS(F)                                     \
 	F(string, name, OPERATOR, "name of the VM")               \
@@ -47,16 +47,22 @@ struct vm_import {
 	struct arena *arena;
 	const char *file;
 	struct hash_table vms_by_name;	  /* struct vm_matches, by name and by id */
-	struct hash_table vms_by_stem;	  /* struct vm_info, also of those that are gone */
+	struct hash_table vms_by_stem;	  /* struct vm_info */
 	struct hash_table vms_by_mac;	  /* struct vm_info */
 	struct hash_table vms_by_machine; /* struct vm_info, by the machine that each is or was */
-	struct hash_table machines_by_name;
+	struct hash_table gone_vms;	  /* struct vm_info, by the stem of its name and by id */
+	struct hash_table vm_addresses;	  /* struct string_list by id; only if names repeat */
+	struct machine_info_list machines;
+	struct machine_rows rows;
+	struct hash_table rows_by_name; /* size_t: their number */
 	struct hash_table assets_by_id; /* the row for each VM or machine */
 	size_t nr_errors;
 	size_t nr_vms_with_addresses;
+	struct string_list skipped;	    /* why each of these rows of an export is not used */
 	struct string_list kept_tags;	    /* the platforms' tags whose cells are empty */
-	struct string_list without_address; /* the VMs of another hypervisor that are left out */
+	struct string_list without_address; /* the machines that no rule knows */
 	struct string_list finished;	    /* those that have moved in for good */
+	struct string_list absent;	    /* the VMs that have a record, but no vport */
 	struct string_list namesakes; /* the VMs that are called like a machine, and are another */
 	struct vm_set_arguments vms;
 	struct imported_assets result;
@@ -161,46 +167,93 @@ static enum exit_status read_vms(struct vm_import *import, bool current)
 		hash_table_add_name(import->arena, &import->vms_by_stem,
 				    stem_of(import->arena, vm->name), vm);
 	}
-	list_for_each (vm, &gone)
-		hash_table_add_name(import->arena, &import->vms_by_stem,
+	list_for_each (vm, &gone) {
+		hash_table_add_name(import->arena, &import->gone_vms, vm->id, vm);
+		hash_table_add_name(import->arena, &import->gone_vms,
 				    stem_of(import->arena, vm->name), vm);
+	}
 	return EXIT_DONE;
+}
+
+static enum exit_status read_vm_addresses(struct vm_import *import)
+{
+	struct arena *arena = import->arena;
+	struct vport_info_list vports;
+	const enum exit_status status = command_invoke(vport_list, import->call, arena,
+						       &(struct vport_list_arguments){}, &vports);
+
+	for (size_t i = 0; status == EXIT_DONE && i < vports.nr; i++) {
+		const struct vport_status *vport = &vports.items[i].status;
+		const struct vm_nic nic = {vports.items[i].name, .vm = vport->settings.vm,
+					   .vm_id = vport->settings.vm_id};
+		struct string_list *all = hash_table_add_name(
+			arena, &import->vm_addresses, vm_nic_complete(arena, nic).vm_id,
+			arena_new(arena, struct string_list, 1));
+
+		list_for_each (ip, &vport->settings.ips)
+			*list_push(arena, all) = *ip;
+		list_for_each (ip, &vport->learned_ips)
+			if (asset_address_is_usable(*ip))
+				*list_push(arena, all) = *ip;
+	}
+	return status;
+}
+
+/* Whether only its address can tell which VM of its name the row means, if any. */
+static bool needs_address(const struct vm_import *import, const struct asset *asset)
+{
+	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
+	const size_t *nr_rows = hash_table_find_name(&import->rows_by_name, asset->name);
+
+	return vms && (vms->nr > 1 || (*nr_rows > 1 && asset->is_of_export));
 }
 
 static enum exit_status read_fleet(struct vm_import *import, const struct assets *assets)
 {
-	struct machine_info_list machines;
+	struct arena *arena = import->arena;
 	enum exit_status status = read_vms(import, false);
+	bool has_unknown = false;
 
 	if (status == EXIT_DONE)
-		status = command_invoke(machine_list, import->call, import->arena, NULL, &machines);
+		status = command_invoke(machine_list, import->call, arena, NULL, &import->machines);
 	if (status != EXIT_DONE)
 		return status;
-	list_for_each (info, &machines)
-		hash_table_add_name(import->arena, &import->machines_by_name, info->machine.name,
-				    info);
+	import->rows = machine_rows_match(arena, assets, &import->machines);
+	list_for_each (row, &import->rows) {
+		const char *name = row->asset->name;
+
+		++*(size_t *)hash_table_add_name(arena, &import->rows_by_name, name,
+						 arena_new(arena, size_t, 1));
+		has_unknown |= !row->known && !hash_table_find_name(&import->vms_by_name, name);
+	}
+	if (has_unknown)
+		status = read_vms(import, true);
 	list_for_each (asset, assets)
-		if (!hash_table_find_name(&import->vms_by_name, asset->name) &&
-		    !hash_table_find_name(&import->machines_by_name,
-					  machine_plain_name(asset->name)))
-			return read_vms(import, true);
-	return EXIT_DONE;
+		if (status == EXIT_DONE && needs_address(import, asset))
+			return read_vm_addresses(import);
+	return status;
 }
 
 /* ---- Planning -------------------------------------------------------------------------------- */
 
+/* Nobody can mend the rows of an export, so there only this one is left out. */
 static __attribute__((format(printf, 3, 4))) void refuse_asset(struct vm_import *import,
 							       const struct asset *asset,
 							       const char *format, ...)
 {
+	const char *text;
 	va_list arguments;
 
-	if (++import->nr_errors > MAX_ERRORS)
-		return;
 	va_start(arguments, format);
-	print_error("%s:%u: %s", import->file, asset->line,
-		    arena_vprintf(import->arena, format, arguments));
+	text = arena_printf(import->arena, "%s:%u: %s", import->file, asset->line,
+			    arena_vprintf(import->arena, format, arguments));
 	va_end(arguments);
+	if (asset->is_of_export) {
+		*list_push(import->arena, &import->skipped) = text;
+		return;
+	}
+	import->nr_errors++;
+	print_error("%s", text);
 }
 
 /* Whether no earlier row has described the same VM or machine. */
@@ -261,89 +314,68 @@ static void plan_vm(struct vm_import *import, const struct asset *asset, const s
 		*list_push(arena, &import->result.vms) = retagged;
 }
 
-/* Returns all tags of a machine that NSX describes. Of a stopped VM, it knows only the own ones. */
-static struct string_map *whole_tags(struct arena *arena, const struct asset *asset,
-				     const struct machine *machine)
+/* Whether the row's machine was only waiting for its VM, which now runs with all the row's tags. */
+static bool has_appeared(const struct machine_row *row)
 {
-	struct string_map *tags = arena_new(arena, struct string_map, 1);
+	const struct machine_info *info = row->known;
 
-	list_for_each (tag, &machine->tags)
-		if (!asset->ips.nr && begins_with(tag->key, NSX_TAG_PREFIX))
-			*list_push(arena, tags) = *tag;
-	list_for_each (tag, &asset->tags)
-		settings_put(arena, tags, tag->key, tag->value);
-	return tags;
+	if (!info || !info->guest || !info->guest->runs || info->guest->unannounced ||
+	    info->machine.wave || !machine_import_of(&info->machine).expected)
+		return false;
+	list_for_each (tag, &row->asset->tags)
+		if (!streq(string_map_get(&info->machine.tags, tag->key), tag->value))
+			return false;
+	return true;
 }
 
-/* Returns the machine's addresses after the row. Its primary one leaves those of other NICs. */
-static struct string_list *addresses_after(struct arena *arena, const struct asset *asset,
-					   const struct machine *machine)
+static void use_for_machine(struct vm_import *import, struct machine_row *row)
 {
-	struct string_list *ips = arena_new(arena, struct string_list, 1);
+	const struct asset *asset = row->asset;
+	const bool has_identity = asset->is_of_export || asset->uuid;
+	const char *key = arena_printf(import->arena, POLICY_MACHINE "%s",
+				       machine_plain_name(asset->given_name));
 
-	list_for_each (ip, &machine->ips)
-		if (asset->has_only_primary_ip && machine->ips.nr > 1)
-			string_list_add(arena, ips, *ip);
-	list_for_each (ip, &asset->ips)
-		string_list_add(arena, ips, *ip);
-	return ips;
+	if (!has_identity && !is_first_row(import, asset, key))
+		return;
+	if (!asset->ips.nr && !(row->known && row->known->machine.ips.nr))
+		*list_push(import->arena, &import->without_address) = asset->name;
+	if (row->known || asset->ips.nr || asset->macs.nr || !asset->is_from_hypervisor)
+		row->use = has_appeared(row) ? ROW_MOVED_IN : ROW_MACHINE;
 }
 
-static struct machine_edit edit_of_machine(struct vm_import *import, struct asset *asset,
-					   const struct machine *machine)
+/* Plans a row that describes no VM with a vport. */
+static void plan_machine(struct vm_import *import, struct machine_row *row)
 {
-	struct arena *arena = import->arena;
-	struct machine_edit edit = {
-		.settings = {.name = machine->name, .network = asset->network},
-		.place = arena_printf(arena, "%s:%u", import->file, asset->line),
-	};
-
-	if (asset->has_all_tags)
-		edit.settings.tags = whole_tags(arena, asset, machine);
-	else
-		edit.settings.tag_changes = asset->tags;
-	if (asset->has_ips)
-		edit.settings.ips = addresses_after(arena, asset, machine);
-	if (asset->macs.nr)
-		edit.settings.macs = &asset->macs;
-	return edit;
-}
-
-static void plan_machine(struct vm_import *import, struct asset *asset)
-{
-	struct arena *arena = import->arena;
-	const char *name = machine_plain_name(asset->name);
-	const struct machine_info *exists = hash_table_find_name(&import->machines_by_name, name);
-	const struct machine machine = exists ? exists->machine : (struct machine){.name = name};
-	const bool is_unknown = !exists && !asset->ips.nr && !asset->macs.nr;
-	const struct vm_info *alike = NULL;
+	const struct asset *asset = row->asset;
+	const char *stem = stem_of(import->arena, asset->name);
+	const struct vm_info *alike = NULL, *gone = NULL;
+	const bool may_be_outside = given(import->call, "--outside");
 
 	/* MACs tell a machine from a VM with a similar name. */
-	if (!asset->macs.nr)
-		alike = hash_table_find_name(&import->vms_by_stem, stem_of(arena, asset->name));
-	if (!machine.ips.nr && !asset->ips.nr && asset->is_from_hypervisor)
-		*list_push(arena, &import->without_address) = asset->name;
-	if (!given(import->call, "--outside") && exists)
-		refuse_asset(import, asset, "%s is a machine outside, which needs --outside", name);
-	else if (alike && !exists && !alike->vports.nr)
-		refuse_asset(
-			import, asset,
-			"VM %s has no vport: if it is gone for good, run `dfwctl vm forget %s`",
-			alike->name, alike->id);
-	else if (alike && !exists)
+	if (!row->known && !asset->macs.nr && !row->has_namesake)
+		alike = hash_table_find_name(&import->vms_by_stem, stem);
+	if (!row->known && (!asset->macs.nr || !may_be_outside))
+		gone = hash_table_find_name(&import->gone_vms,
+					    strchr(asset->name, '/') ? asset->name : stem);
+	if (!may_be_outside && row->known)
+		refuse_asset(import, asset, "%s is a machine outside, which needs --outside",
+			     row->known->machine.name);
+	else if (alike)
 		refuse_asset(import, asset,
 			     "there is no VM \"%1$.80s\", but one called %2$s: write that name, "
 			     "or " POLICY_MACHINE "%1$.80s for a machine outside",
 			     asset->name, alike->name);
-	else if (!given(import->call, "--outside"))
+	else if (gone)
+		*list_push(import->arena, &import->absent) = gone->name;
+	else if (!may_be_outside || !vm_name_valid(machine_plain_name(asset->name)))
 		refuse_asset(import, asset, "there is no VM \"%.80s\"", asset->name);
-	else if (is_unknown && !asset->is_from_hypervisor)
+	else if (!row->known && !asset->has_ips && !asset->macs.nr && !asset->is_from_hypervisor &&
+		 !asset->is_of_export)
 		refuse_asset(import, asset,
 			     "there is no VM \"%.80s\", and a machine outside needs an address",
 			     asset->name);
-	else if (!is_unknown &&
-		 is_first_row(import, asset, arena_printf(arena, POLICY_MACHINE "%s", name)))
-		*list_push(arena, &import->vms.machines) = edit_of_machine(import, asset, &machine);
+	else
+		use_for_machine(import, row);
 }
 
 static const struct vm_info *vm_with_mac(const struct vm_import *import, const struct asset *asset)
@@ -358,52 +390,89 @@ static const struct vm_info *vm_with_mac(const struct vm_import *import, const s
 }
 
 /* Plans a row that describes a machine outside even if a VM has its name: it is one already, or it
- * runs on the other hypervisor. Returns false for any other row. */
-static bool plan_original(struct vm_import *import, struct asset *asset)
+ * runs elsewhere. Returns false for any other row. */
+static bool plan_original(struct vm_import *import, struct machine_row *row)
 {
-	const struct machine_info *info =
-		hash_table_find_name(&import->machines_by_name, asset->name);
+	const struct asset *asset = row->asset;
+	const struct machine_info *info = row->known;
 	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
-	const bool runs_outside = asset->is_from_hypervisor && asset->macs.nr && asset->ips.nr;
+	const bool runs_outside = streq(asset->source, SOURCE_CLUSTER) ||
+				  (asset->is_from_hypervisor && asset->macs.nr && asset->ips.nr);
 	const bool is_namesake =
 		info && vms && !(info->guest && streq(info->guest->id, vms->items[0]->id));
 
 	if (!given(import->call, "--outside") || (!info && !runs_outside))
 		return false;
 	/* A row with nothing but tags may mean either. */
-	if (is_namesake && !asset->ips.nr && !asset->is_from_hypervisor)
+	if (is_namesake && !asset->ips.nr && !asset->is_from_hypervisor && !asset->is_of_export)
 		return false;
 	if (is_namesake)
 		*list_push(import->arena, &import->namesakes) = vms->items[0]->id;
-	plan_machine(import, asset);
+	plan_machine(import, row);
 	return true;
 }
 
-static void plan_asset(struct vm_import *import, struct asset *asset)
+static void plan_by_address(struct vm_import *import, struct machine_row *row,
+			    const struct vm_matches *vms)
 {
+	const struct asset *asset = row->asset;
+	bool all_have_others = true;
+
+	list_for_each (vm, vms) {
+		const struct string_list *ips =
+			hash_table_find_name(&import->vm_addresses, (*vm)->id);
+
+		all_have_others &= ips && ips->nr;
+		list_for_each (ip, &asset->ips) {
+			if (!ips || !string_list_has(ips, *ip))
+				continue;
+			plan_vm(import, asset, *vm);
+			return;
+		}
+	}
+	row->has_namesake = true;
+	if (all_have_others && asset->ips.nr && asset->is_of_export)
+		plan_machine(import, row);
+	else if (vms->nr > 1)
+		refuse_asset(import, asset,
+			     "several VMs are called %s: give an id, such as %s or %s", asset->name,
+			     vms->items[0]->id, vms->items[1]->id);
+	else
+		refuse_asset(import, asset,
+			     "several rows are called %s, and no address tells which is %s",
+			     asset->name, vms->items[0]->id);
+}
+
+static void plan_row(struct vm_import *import, struct machine_row *row)
+{
+	const struct asset *asset = row->asset;
+	const char *machine = row->known ? row->known->machine.name : asset->name;
 	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
-	const bool is_machine = hash_table_find_name(&import->machines_by_name, asset->name);
-	const struct vm_info *moved = hash_table_find_name(&import->vms_by_machine, asset->name);
-	const struct vm_info *copy = is_machine ? NULL : vm_with_mac(import, asset);
+	const struct vm_info *moved = hash_table_find_name(&import->vms_by_machine, machine);
+	const struct vm_info *copy = row->known ? NULL : vm_with_mac(import, asset);
 
 	/* The other hypervisor lists an original until it is deleted, with the tags that it had. */
-	if (moved && !is_machine && asset->is_from_hypervisor) {
+	if (moved && !row->known && asset->is_from_hypervisor) {
 		*list_push(import->arena, &import->finished) = asset->name;
 		return;
 	}
-	if (plan_original(import, asset))
+	/* As a machine, another cluster's idle replica would put its original into quarantine. */
+	if (copy && streq(asset->source, SOURCE_CLUSTER) && asset->is_stopped &&
+	    !asset->is_quarantined && given(import->call, "--outside")) {
+		refuse_asset(import, asset, "it is a stopped copy of VM %s", copy->name);
+		return;
+	}
+	if (plan_original(import, row))
 		return;
 	if (moved)
 		plan_vm(import, asset, moved);
 	else if (copy)
 		plan_vm(import, asset, copy);
 	else if (!vms)
-		plan_machine(import, asset);
-	else if (vms->nr > 1)
-		refuse_asset(import, asset,
-			     "several VMs are called %s: give an id, such as %s or %s", asset->name,
-			     vms->items[0]->id, vms->items[1]->id);
-	else if (is_machine)
+		plan_machine(import, row);
+	else if (needs_address(import, asset))
+		plan_by_address(import, row, vms);
+	else if (row->known)
 		refuse_asset(import, asset,
 			     "%1$s is a VM and a machine outside: write %2$s or " POLICY_MACHINE
 			     "%1$s",
@@ -412,17 +481,50 @@ static void plan_asset(struct vm_import *import, struct asset *asset)
 		plan_vm(import, asset, vms->items[0]);
 }
 
+static void plan_machines(struct vm_import *import)
+{
+	const struct invocation *call = import->call;
+	struct machine_sync sync = {.file = import->file,
+				    .source = given_value(call, "--source"),
+				    .prunes = given(call, "--prune"),
+				    .former_names = &import->vms_by_machine};
+
+	if (given(call, "--whole"))
+		sync.extent = EXTENT_WHOLE;
+	if (given(call, "--partial"))
+		sync.extent = EXTENT_PARTIAL;
+	import->vms.machines = machine_sync_plan(import->arena, &sync, &import->rows,
+						 &import->machines, &import->result.notes);
+}
+
 static enum exit_status plan_import(struct vm_import *import, const struct assets *assets)
 {
 	struct string_list *notes = &import->result.notes;
 	struct arena *arena = import->arena;
 
-	list_for_each (asset, assets)
-		plan_asset(import, asset);
+	list_for_each (row, &import->rows)
+		plan_row(import, row);
+	if (import->skipped.nr == assets->nr) {
+		import->nr_errors = assets->nr;
+		list_for_each (text, &import->skipped)
+			print_error("%s", *text);
+	}
 	if (import->nr_errors)
 		return input_error("%zu of %zu rows are refused; nothing was changed",
 				   import->nr_errors, assets->nr);
 	import->result.rows = (uint32_t)assets->nr;
+	if (given(import->call, "--outside"))
+		plan_machines(import);
+	list_for_each (text, &import->skipped)
+		*list_push(arena, notes) = arena_printf(arena, "%s; the row is not used", *text);
+	if (import->absent.nr)
+		*list_push(arena, notes) = arena_printf(
+			arena,
+			"these %zu VMs have no vport at present, and keep their tags until an "
+			"import "
+			"after their return; for a machine outside, write " POLICY_MACHINE
+			"NAME: %s",
+			import->absent.nr, strings_joined(arena, &import->absent, ", "));
 	if (assets->unused.nr)
 		*list_push(arena, notes) =
 			arena_printf(arena, "these columns are not used: %s",
@@ -473,6 +575,8 @@ static enum exit_status apply_import(struct vm_import *import)
 		return status;
 	import->result.changed = result.changed;
 	import->result.machines = result.machines;
+	list_for_each (note, &result.notes)
+		*list_push(import->arena, &import->result.notes) = *note;
 	vport_print_lagging(&result.lagging);
 	return EXIT_DONE;
 }
@@ -505,6 +609,11 @@ static enum exit_status run_vm_import(const struct invocation *call)
 
 	if (given(call, "--local"))
 		return input_error("vm import: it always covers all hosts");
+	if (given(call, "--whole") && given(call, "--partial"))
+		return input_error("vm import: give either --whole or --partial");
+	if (!given(call, "--outside") &&
+	    (given(call, "--prune") || given(call, "--whole") || given(call, "--source")))
+		return input_error("vm import: --source, --whole and --prune need --outside");
 	status = read_inventory_file(&import, &assets);
 	if (status == EXIT_DONE)
 		status = read_fleet(&import, &assets);
@@ -532,6 +641,13 @@ static const struct option_spec import_options[] = {
 		    .repeats = true),
 	TEXT_OPTION("--mac", "COLUMN", "a column with its MACs", .repeats = true),
 	TEXT_OPTION("--network", "COLUMN", "the column with its network"),
+	TEXT_OPTION("--source", "NAME",
+		    "where the file comes from (default: told by its machines)"),
+	{.name = "--whole",
+	 .help = "retire the source's machines that the file lacks, however many"},
+	{.name = "--partial", .help = "retire none"},
+	{.name = "--prune",
+	 .help = "delete the source's retired machines, and so end their denials"},
 	{.name = "--dry-run", .help = "only show what would change"},
 	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),
 };
@@ -542,7 +658,10 @@ const struct command vm_import_command = {
 	OPTIONS(import_options),
 	.help = "set the tags of many VMs, from an inventory",
 	.details = "Each row sets the tags of one VM, and an empty cell removes a tag. Everything "
-		   "else stays. If one row is refused, nothing is changed.\n"
+		   "else stays. If one row is refused, nothing is changed. An export of RVTools, "
+		   "NSX, NetBox "
+		   "or `vport list -j` needs no option for its names and ids, and retires the "
+		   "machines that it no longer lists.\n"
 		   "  name,app,env\n"
 		   "  web1,shop,prod\n"
 		   "Without --tag and --list, each column is a tag, except that \"tags\" has whole "

@@ -16,8 +16,10 @@
 #include "common/base/hash_table.h"
 #include "common/base/json.h"
 #include "common/base/util.h"
+#include "libdfw/model/vports/machines.h"
 #include "libdfw/model/vports/unannounced.h"
 #include "libdfw/model/vports/vport.h"
+#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 
 /* the low bits of a vport's epoch (its ownership counter) are the owning host's id */
@@ -54,6 +56,7 @@ enum rank {
 	RANK_DUPLICATE, /* the cluster log says that another VM had it first */
 	RANK_STALE,	/* learned on a host that has died since */
 	RANK_NO_DEVICE,
+	RANK_RETIRED, /* a machine outside that keeps only its denials */
 	RANK_MACHINE, /* the original has its address, unless a copy of it runs */
 	RANK_FRESH,   /* only just claimed, by a VM on a non-operator host */
 	/* its host has more duplicate claims than the cluster log records individually */
@@ -68,7 +71,7 @@ enum rank {
 static enum rank rank_of(const struct candidate *candidate, bool learned)
 {
 	if (vport_is_machine(candidate->vport))
-		return RANK_MACHINE;
+		return vport_doubt(candidate->vport) ? RANK_RETIRED : RANK_MACHINE;
 	if (candidate->liveness == LIVENESS_ENDED)
 		return RANK_ENDED;
 	if (candidate->liveness == LIVENESS_VM_STOPPED)
@@ -92,7 +95,7 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 static void note_conflicts(const struct candidate *winner, enum rank won,
 			   const struct candidate *loser, enum rank lost)
 {
-	if (won == RANK_MACHINE || lost == RANK_MACHINE)
+	if (vport_is_machine(winner->vport) || vport_is_machine(loser->vport))
 		return;
 	if (winner->entry)
 		winner->entry->seems_duplicate |= winner->entry->duplicate_claim;
@@ -303,6 +306,7 @@ struct address_claim {
 	uint8_t rank;
 	uint8_t index; /* among the vport's addresses, or among its prefixes if `shared` */
 	bool shared;
+	bool is_alike; /* a machine's claim, where no rule tells the address's machines apart */
 };
 
 /* Sorts claims by address, and the best first. */
@@ -331,12 +335,12 @@ static struct address_claim *list_claims(struct candidate *candidate, uint64_t s
 			order,
 			rank_of(candidate, i >= vport->nr_addresses - candidate->nr_learned),
 			i,
-			false};
+			.shared = false};
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (vport->prefixes[i].bits == DFW_ADDR_BITS)
 			*next++ = (struct address_claim){
 				{vport->prefixes[i].address, space}, candidate, order,
-				rank_of(candidate, false),	     i,		true};
+				rank_of(candidate, false),	     i,		.shared = true};
 	return next;
 }
 
@@ -344,6 +348,7 @@ static struct address_claim *list_claims(struct candidate *candidate, uint64_t s
 static bool claims_agree(const struct address_claim *a, const struct address_claim *b)
 {
 	return a->candidate == b->candidate || (a->shared && b->shared) ||
+	       (a->is_alike && b->is_alike) ||
 	       (a->candidate->share[0] && strcmp(a->candidate->share, b->candidate->share) == 0);
 }
 
@@ -392,14 +397,17 @@ static bool loss_blocks_vm(const struct address_claim *claim)
 }
 
 /* Whether one of the two is a machine outside, and the other may well have its address, too: as the
- * VM that the machine has become, or as one that is not in use. */
+ * VM that the machine has become, or as one that is not in use. Machines may have one
+ * address, too, as on the heartbeat networks of two clusters. */
 static bool is_copy_of_machine(const struct address_claim *claim, const struct address_claim *best)
 {
 	const struct policy_vport *loser = claim->candidate->vport;
 
 	if (!vport_is_machine(loser))
-		return best->rank == RANK_MACHINE;
-	return streq(vport_machine_name(best->candidate->vport), vport_vm_name(loser));
+		return vport_is_machine(best->candidate->vport);
+	if (claim->rank == RANK_RETIRED || vport_is_machine(best->candidate->vport))
+		return true;
+	return streq(vport_machine_name(best->candidate->vport), machine_plain_name(loser->name));
 }
 
 /* Notes the conflict of a claim with the best one. `equal` is a conflicting claim that is as good
@@ -478,24 +486,44 @@ static bool may_be_machine(const struct address_claim *claim, const struct candi
 static void guard_machine(const struct policy *policy, struct address_claim *first,
 			  const struct address_claim *end)
 {
-	const struct candidate *machine = NULL;
+	const struct address_claim *machines = first;
 
-	for (const struct address_claim *at = first; at < end && !machine; at++)
-		if (at->rank == RANK_MACHINE)
-			machine = at->candidate;
-	if (!machine)
+	while (machines < end && !vport_is_machine(machines->candidate->vport))
+		machines++;
+	if (machines == end)
 		return;
 	for (struct address_claim *at = first; at < end; at++) {
 		struct candidate *guest = at->candidate;
 
-		if (!guest->poses_as && may_be_machine(at, machine) &&
-		    guest_escapes_denial(policy, machine->vport, guest->vport))
-			block_unannounced(guest, vport_vm_name(machine->vport),
-					  claimed_address(at));
+		for (const struct address_claim *machine = machines;
+		     machine < end && machine->rank == machines->rank && !guest->poses_as &&
+		     may_be_machine(at, machine->candidate);
+		     machine++) {
+			const struct policy_vport *vport = machine->candidate->vport;
+
+			if (guest_escapes_denial(policy, vport, guest->vport))
+				block_unannounced(guest, machine_plain_name(vport->name),
+						  claimed_address(at));
+		}
 		if (guest->poses_as)
 			at->rank = MIN(at->rank, (uint8_t)RANK_VM_STOPPED);
 	}
 	qsort(first, (size_t)(end - first), sizeof(*first), by_key_and_rank);
+}
+
+/* A floating address of machines outside keeps its rights if it makes no difference whose it is. */
+static void find_alike_machines(const struct policy *policy, struct address_claim *first,
+				const struct address_claim *end)
+{
+	if (first->rank != RANK_MACHINE)
+		return;
+	first->is_alike = true;
+	for (struct address_claim *at = first + 1; at < end && at->rank == RANK_MACHINE; at++) {
+		at->is_alike =
+			machines_are_alike(policy, first->candidate->vport, at->candidate->vport);
+		if (!at->is_alike)
+			return;
+	}
 }
 
 /* Whether the address counts for the claim's vport. Valid once all address spaces are resolved. */
@@ -592,6 +620,7 @@ static int resolve_contested(const struct policy *policy, struct candidate **sor
 			continue;
 		conflicts += (int)(end - first);
 		guard_machine(policy, claims + (first - claims), end);
+		find_alike_machines(policy, claims + (first - claims), end);
 		resolve_address(first, end);
 	}
 	/* A trunk that loses an address in one address space loses it in all, even where there is

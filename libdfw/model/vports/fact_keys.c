@@ -126,6 +126,23 @@ static struct string_list read_macs(struct arena *arena, const struct facts *fac
 	return macs;
 }
 
+static struct machine_import *read_imported(struct arena *arena, const struct facts *facts)
+{
+	struct machine_import imported = {.source = facts_value(facts, FACT_IMPORTED "source")};
+
+	if (!imported.source)
+		return nullptr;
+	imported.id = facts_value(facts, FACT_IMPORTED "id");
+	imported.uuid = facts_value(facts, FACT_IMPORTED "uuid");
+	imported.vm = facts_value(facts, FACT_IMPORTED "vm");
+	imported.expected = facts_value(facts, FACT_IMPORTED "expected");
+	imported.retired = facts_value(facts, FACT_IMPORTED "retired");
+	imported.quarantined = facts_value(facts, FACT_IMPORTED "quarantined");
+	if (imported.vm && !vm_name_valid(imported.vm))
+		imported.vm = nullptr;
+	return arena_copy(arena, &imported, sizeof(imported));
+}
+
 struct machine *machine_of_facts(struct arena *arena, const struct facts *facts)
 {
 	const char *name = facts_value(facts, FACT_MACHINE);
@@ -150,6 +167,7 @@ struct machine *machine_of_facts(struct arena *arena, const struct facts *facts)
 			*list_push(arena, &machine->ips) = place->key;
 	}
 	machine->macs = read_macs(arena, facts);
+	machine->imported = read_imported(arena, facts);
 	if (wave && vm_name_valid(wave) && machine->macs.nr)
 		machine->wave = wave;
 	tags = facts_below(arena, facts, FACT_VM SETTING_TAG);
@@ -175,6 +193,18 @@ static void add_ordered(struct arena *arena, struct string_map *values, const ch
 	}
 }
 
+static void add_imported(struct arena *arena, struct string_map *values,
+			 const struct machine_import *imported)
+{
+	json_t *members = arena_take_json(arena, record_encode(machine_import, imported)), *value;
+	const char *key;
+
+	json_object_foreach (members, key, value)
+		*list_push(arena, values) =
+			(struct string_entry){arena_printf(arena, FACT_IMPORTED "%s", key),
+					      string_or(json_string_value(value), "yes")};
+}
+
 struct string_map machine_as_facts(struct arena *arena, const struct machine *machine,
 				   const struct facts *facts)
 {
@@ -185,6 +215,8 @@ struct string_map machine_as_facts(struct arena *arena, const struct machine *ma
 		*list_push(arena, &values) = (struct string_entry){FACT_NETWORK, machine->network};
 	if (machine->wave)
 		*list_push(arena, &values) = (struct string_entry){FACT_WAVE, machine->wave};
+	if (machine->imported)
+		add_imported(arena, &values, machine->imported);
 	add_ordered(arena, &values, FACT_ADDRESS, &machine->ips, facts);
 	add_ordered(arena, &values, FACT_MAC, &machine->macs, facts);
 	list_for_each (tag, &machine->tags)

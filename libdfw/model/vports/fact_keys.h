@@ -23,6 +23,7 @@
 #define FACT_NETWORK	  "network"	 /* its network */
 #define FACT_MAC	  "mac/"	 /* + its MAC; the value orders them */
 #define FACT_WAVE	  "wave"	 /* the wave in which it moves in */
+#define FACT_IMPORTED	  "imported/"	 /* + a member of its struct machine_import */
 
 /* Returns the id for a new record. Hosts that cannot reach each other make the same one for the
  * same binding. `attempt` counts the ids that are in use already. */

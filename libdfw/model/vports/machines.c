@@ -1,5 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks the records of machines outside, and turns them into input for the compiler. */
+#include <ctype.h>
+
 #include "libdfw/model/vports/machines.h"
 #include "common/base/addr.h"
 #include "common/base/hash.h"
@@ -8,20 +10,36 @@
 #include "libdfw/model/errors.h"
 #include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/vport.h"
+#include "policy/identity_tags.h"
 #include "policy/language/model.h"
 
+constexpr int IMPORTED_ID_BYTES = 160;
+
+RECORD_DEFINE(machine_import, MACHINE_IMPORT_FIELDS);
 RECORD_DEFINE(machine, MACHINE_FIELDS);
 RECORD_DEFINE(machine_change, MACHINE_CHANGE_FIELDS);
 
 /* ---- One machine ----------------------------------------------------------------------------- */
 
-/* The address of a stopped VM is often unknown, while its MAC still identifies it. */
+struct machine_import machine_import_of(const struct machine *machine)
+{
+	if (machine->imported)
+		return *machine->imported;
+	return (struct machine_import){};
+}
+
+bool machine_has_only_denials(const struct machine *machine)
+{
+	return machine->imported && (machine->imported->retired || machine->imported->quarantined);
+}
+
+/* The address of a stopped VM is often unknown, while its MAC or its row still identifies it. */
 static int check_machine_addresses(const struct machine *machine)
 {
 	const struct string_list *ips = &machine->ips;
 	struct dfw_addr addresses[DFW_VPORT_ADDRESSES];
 
-	if ((!ips->nr && !machine->macs.nr) || ips->nr > DFW_VPORT_ADDRESSES)
+	if ((!ips->nr && !machine->macs.nr && !machine->imported) || ips->nr > DFW_VPORT_ADDRESSES)
 		return fail_invalid("it needs 1 to %d IP addresses", DFW_VPORT_ADDRESSES);
 	for (size_t i = 0; i < ips->nr; i++) {
 		if (addr_parse(ips->items[i], &addresses[i]) < 0 || !addr_is_unicast(&addresses[i]))
@@ -83,10 +101,30 @@ static int check_machine_tags(const struct string_map *tags)
 	return 0;
 }
 
+static bool is_plain_id(const char *id)
+{
+	for (const char *at = id; at && *at; at++)
+		if (iscntrl((unsigned char)*at))
+			return false;
+	return !id || (id[0] && strlen(id) <= IMPORTED_ID_BYTES);
+}
+
+static int check_machine_import(const struct machine_import *imported)
+{
+	if (!imported->source || !is_plain_id(imported->source) || !is_plain_id(imported->id) ||
+	    !is_plain_id(imported->uuid))
+		return fail_invalid("its source, id and UUID are one line of 1 to %d bytes each",
+				    IMPORTED_ID_BYTES);
+	if (imported->vm && !vm_name_valid(imported->vm))
+		return fail_invalid(VM_NAME_RULE);
+	return 0;
+}
+
 static int check_machine_size(const struct machine *machine)
 {
 	_cleanup_json_ json_t *json = record_encode(machine, machine);
 
+	json_object_del(json, "imported");
 	if (json_dumpb(json, NULL, 0, JSON_COMPACT) > MACHINE_MAX_BYTES)
 		return fail_invalid("its tags and addresses take more than %d bytes",
 				    MACHINE_MAX_BYTES);
@@ -106,6 +144,8 @@ int machine_check(const struct machine *machine)
 		r = check_machine_network(machine->network);
 	if (r == 0)
 		r = check_machine_tags(&machine->tags);
+	if (r == 0 && machine->imported)
+		r = check_machine_import(machine->imported);
 	if (r == 0)
 		r = check_machine_size(machine);
 	if (r < 0)
@@ -161,17 +201,21 @@ void machine_uuid(const char *name, uint8_t uuid[16])
 struct policy_vport machine_as_vport(struct arena *arena, const struct machine *machine)
 {
 	struct dfw_addr *addresses = arena_new(arena, struct dfw_addr, machine->ips.nr);
-	struct policy_tag *tags = arena_new(arena, struct policy_tag, machine->tags.nr);
+	struct policy_tag *tags = arena_new(arena, struct policy_tag, machine->tags.nr + 1);
 	struct policy_vport vport = {
 		.name = arena_printf(arena, POLICY_MACHINE "%s", machine->name),
 		.tags = tags,
 		.addresses = addresses,
+		.ambiguous = machine_has_only_denials(machine),
+		.vm = machine_import_of(machine).vm,
 	};
 
 	list_for_each (ip, &machine->ips)
 		addr_parse(*ip, &addresses[vport.nr_addresses++]);
 	list_for_each (tag, &machine->tags)
 		tags[vport.nr_tags++] = (struct policy_tag){tag->key, tag->value};
+	if (vport.ambiguous)
+		tags[vport.nr_tags++] = (struct policy_tag){DOUBT_TAG, DOUBT_OPEN};
 	if (machine->network) {
 		const uint64_t space = network_space(machine->network, NULL);
 		struct policy_network network = {};
@@ -211,6 +255,8 @@ static size_t vport_bytes(const struct policy_vport *vport)
 		       vport->nr_addresses * sizeof(*vport->addresses) +
 		       vport->nr_networks * sizeof(*vport->networks) + strlen(vport->name) + 1;
 
+	if (vport->vm)
+		bytes += strlen(vport->vm) + 1;
 	for (size_t i = 0; i < vport->nr_tags; i++)
 		bytes += strlen(vport->tags[i].key) + strlen(vport->tags[i].value) + 2;
 	return bytes;
@@ -229,6 +275,8 @@ static struct policy_vport copy_vport(char *end, const struct policy_vport *vpor
 	copy.networks =
 		copy_array(&end, vport->networks, vport->nr_networks * sizeof(*vport->networks));
 	copy.name = copy_text(&end, vport->name);
+	if (vport->vm)
+		copy.vm = copy_text(&end, vport->vm);
 	for (size_t i = 0; i < vport->nr_tags; i++) {
 		tags[i].key = copy_text(&end, tags[i].key);
 		tags[i].value = copy_text(&end, tags[i].value);
@@ -378,18 +426,35 @@ void machine_set_free(struct machine_set *set)
 	free(set);
 }
 
-static struct remote_vport *find_claim(const struct machine_set *set, struct claim_key key)
+/* Looks through the set's own index, or that of its base. Keeps a doubtful machine in *fallback. */
+static struct remote_vport *find_in(const struct machine_set *set, const struct claim_index *index,
+				    struct claim_key key, const char *except,
+				    struct remote_vport **fallback)
 {
 	struct claim_search search = {.key = key};
-	struct remote_vport *found = set ? claim_index_next(&set->index, &search) : NULL;
+	struct remote_vport *found;
 
-	if (found || !set || !set->base)
-		return found;
-	search = (struct claim_search){.key = key};
-	while ((found = claim_index_next(&set->base->index, &search)))
-		if (!dict_has(&set->replaced, member_name(found)))
+	while ((found = claim_index_next(index, &search))) {
+		if (streq(found->vport.name, except) ||
+		    (index != &set->index && dict_has(&set->replaced, member_name(found))))
+			continue;
+		if (!found->vport.ambiguous)
 			break;
+		*fallback = found;
+	}
 	return found;
+}
+
+static struct remote_vport *find_claim(const struct machine_set *set, struct claim_key key,
+				       const char *except)
+{
+	struct remote_vport *found = nullptr, *fallback = nullptr;
+
+	if (set)
+		found = find_in(set, &set->index, key, except, &fallback);
+	if (!found && set && set->base)
+		found = find_in(set, &set->base->index, key, except, &fallback);
+	return found ? found : fallback;
 }
 
 size_t machine_set_size(const struct machine_set *set)
@@ -399,11 +464,18 @@ size_t machine_set_size(const struct machine_set *set)
 
 struct remote_vport *machine_set_find(const struct machine_set *set, const uint8_t uuid[16])
 {
-	return find_claim(set, claim_of_uuid(uuid));
+	return find_claim(set, claim_of_uuid(uuid), nullptr);
+}
+
+const struct remote_vport *machine_set_other_owner(const struct machine_set *set, uint64_t space,
+						   const struct dfw_addr *address,
+						   const char *except)
+{
+	return find_claim(set, claim_of_prefix(space, address, DFW_ADDR_BITS), except);
 }
 
 const struct remote_vport *machine_set_owner(const struct machine_set *set, uint64_t space,
 					     const struct dfw_addr *address)
 {
-	return find_claim(set, claim_of_prefix(space, address, DFW_ADDR_BITS));
+	return machine_set_other_owner(set, space, address, nullptr);
 }

@@ -16,6 +16,21 @@
 #define MACHINE_MACS_MAX  32
 #define MACHINE_MAX_BYTES 2048 /* as JSON */
 
+/* What an import has said of a machine, beside its addresses and tags. */
+#define MACHINE_IMPORT_FIELDS(F)                                                                   \
+	F(optional_string, source, VIEWER, "the inventory that lists it", .omit_empty = true)      \
+	F(optional_string, id, VIEWER, "its id there", .omit_empty = true)                         \
+	F(optional_string, uuid, VIEWER, "its UUID", .omit_empty = true)                           \
+	F(optional_string, vm, VIEWER,                                                             \
+	  "the name by which `vm` selects it, if another machine has that", .omit_empty = true)    \
+	F(boolean, expected, VIEWER, "true: a VM that appears with its name is this machine",      \
+	  .omit_empty = true)                                                                      \
+	F(boolean, retired, VIEWER,                                                                \
+	  "true: its source no longer lists it, so it keeps only its denials", .omit_empty = true) \
+	F(boolean, quarantined, VIEWER, "true: its own cluster has it in quarantine",              \
+	  .omit_empty = true)
+RECORD_DECLARE(machine_import, MACHINE_IMPORT_FIELDS);
+
 #define MACHINE_FIELDS(F)                                                                     \
 	F(string, name, VIEWER, "its name", .required = true)                                 \
 	F(string_list, ips, VIEWER, "its IP addresses", .required = true)                     \
@@ -23,15 +38,22 @@
 	  .omit_empty = true)                                                                 \
 	F(string_list, macs, VIEWER, "the MACs of its NICs", .omit_empty = true)              \
 	F(optional_string, wave, VIEWER, "the wave in which it moves in", .omit_empty = true) \
-	F(string_map, tags, VIEWER, "its tags", .omit_empty = true)
+	F(string_map, tags, VIEWER, "its tags", .omit_empty = true)                           \
+	F(optional_machine_import, imported, VIEWER, "only if it comes from `vm import`",     \
+	  .omit_empty = true)
 RECORD_DECLARE(machine, MACHINE_FIELDS);
 
-#define MACHINE_CHANGE_FIELDS(F)                                          \
-	F(string, name, VIEWER, "name of the machine", .required = true)  \
-	F(optional_machine, before, VIEWER, "as it was; null: it is new") \
+#define MACHINE_CHANGE_FIELDS(F)                                         \
+	F(string, name, VIEWER, "name of the machine", .required = true) \
+	F(optional_machine, before, VIEWER,                              \
+	  "as it was, perhaps under another name; null: it is new")      \
 	F(optional_machine, after, VIEWER, "as it is now; null: it is deleted")
 RECORD_DECLARE(machine_change, MACHINE_CHANGE_FIELDS);
 
+/* Returns what an import has said of the machine. All is empty for one that was added by hand. */
+struct machine_import machine_import_of(const struct machine *machine);
+/* Whether it is retired or in quarantine. Its vport then has DOUBT_TAG. */
+bool machine_has_only_denials(const struct machine *machine);
 /* Returns 0, or -EINVAL by fail() with the machine's name. */
 int machine_check(const struct machine *machine);
 /* Returns a name without its optional prefix POLICY_MACHINE. */
@@ -86,7 +108,12 @@ static inline void machine_set_cleanup(struct machine_set **set)
 size_t machine_set_size(const struct machine_set *set);
 /* Returns the machine with this uuid, or NULL. */
 struct remote_vport *machine_set_find(const struct machine_set *set, const uint8_t uuid[16]);
-/* Returns a machine that lists the address in this address space, or NULL. */
+/* Returns a machine other than `except` that lists the address in this address space, or NULL. One
+ * that keeps only its denials comes last. `except` is a name of struct policy_vport, or NULL. */
+const struct remote_vport *machine_set_other_owner(const struct machine_set *set, uint64_t space,
+						   const struct dfw_addr *address,
+						   const char *except);
+/* Likewise, without an exception. */
 const struct remote_vport *machine_set_owner(const struct machine_set *set, uint64_t space,
 					     const struct dfw_addr *address);
 

@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tells whether a machine outside would shed a denial by coming as a VM without its tags. */
+/* Tells whether a machine outside would shed a denial by coming as a VM without its tags, or
+ * by sharing its address with another machine. */
 #include "libdfw/model/vports/unannounced.h"
 #include "common/base/util.h"
 #include "policy/compile/vport_bitmaps.h"
@@ -67,4 +68,24 @@ bool guest_escapes_denial(const struct policy *policy, const struct policy_vport
 			return true;
 	}
 	return false;
+}
+
+bool machines_are_alike(const struct policy *policy, const struct policy_vport *one,
+			const struct policy_vport *other)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vport_query first = {.vport = one}, second = {.vport = other};
+
+	if (!policy)
+		return true;
+	first.known = arena_new(&arena, unsigned char, policy->groups.nr);
+	second.known = arena_new(&arena, unsigned char, policy->groups.nr);
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (!rule->disabled && (escapes_denial(rule, &first, &second) ||
+					escapes_denial(rule, &second, &first)))
+			return false;
+	}
+	return true;
 }

@@ -8,5 +8,8 @@
  * policy may be NULL. */
 bool guest_escapes_denial(const struct policy *policy, const struct policy_vport *machine,
 			  const struct policy_vport *guest);
+/* Whether no rule tells the two machines outside apart. The policy may be NULL. */
+bool machines_are_alike(const struct policy *policy, const struct policy_vport *one,
+			const struct policy_vport *other);
 
 #endif
