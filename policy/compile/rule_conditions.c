@@ -148,7 +148,7 @@ static uint32_t derived_set(struct compiler *compiler, struct derived_set formul
 /* Returns the set of the addresses whose owner is uncertain. */
 static uint32_t ambiguous_set(struct compiler *compiler)
 {
-	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT};
+	static const struct operand any_vport = {.kind = OPERAND_ANY_VPORT, .with_machines = true};
 	const struct address_set ambiguous = {
 		.operand = &any_vport, .with_vports = true, .ambiguous = true, .remote = true};
 
