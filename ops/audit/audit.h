@@ -49,6 +49,9 @@ OPERATION_DECLARE(host_audit, audit_arguments, host_audit);
 OPERATION_DECLARE(audit_add, audit_batch, empty);
 OPERATION_DECLARE(audit_keep, audit_batch, empty);
 
+/* The operation of an entry that names the waived checks of a generation, in its "force". */
+#define AUDIT_WAIVER "policy-waive"
+
 /* Appends an entry to the audit log on behalf of a program other than dfwd. Logs an error if it
  * cannot be stored. */
 void audit_submit(const char *instance, struct audit_entry *entry);

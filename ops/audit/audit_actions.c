@@ -151,6 +151,8 @@ static bool is_step_of(const struct audit_entry *entry, const struct audit_entry
 
 	if (publishes(entry, first))
 		return true;
+	if (streq(entry->operation, AUDIT_WAIVER))
+		return entry->generation == first->generation;
 	if (streq(name, "stage-promote") && streq(entry->operation, "stage-discard"))
 		return true;
 	if (!streq(audit_action_name(entry), name) || entry->generation != first->generation)

@@ -16,6 +16,19 @@ static const char *appended(struct arena *arena, const char *text, const char *s
 	return arena_printf(arena, "%s%s%s", text, separator, part);
 }
 
+/* Returns `text` with the checks that the entry's request has waived, if any. */
+static const char *with_waivers(struct arena *arena, const char *text,
+				const struct audit_entry *entry)
+{
+	const json_t *force = json_object_get(entry->arguments, "force");
+	_cleanup_free_ char *json = NULL;
+
+	if (!json_is_true(force) && !json_array_size(force))
+		return text;
+	json = must_have(json_dumps(force, JSON_ENCODE_ANY));
+	return arena_printf(arena, "%s, force %s", text, json);
+}
+
 /* Returns the vport's name, and the old and the new value of each setting that has changed. */
 static const char *changes_text(struct arena *arena, const struct audit_entry *entry)
 {
@@ -48,7 +61,7 @@ static const char *entry_text(struct arena *arena, const struct audit_entry *ent
 	json_t *value;
 
 	if (entry->changes.nr && !entry->generation)
-		return changes_text(arena, entry);
+		return with_waivers(arena, changes_text(arena, entry), entry);
 	if (entry->generation)
 		text = arena_printf(arena, "generation %" PRIu64, entry->generation);
 	json_object_foreach (entry->arguments, key, value) {
@@ -67,6 +80,9 @@ const char *audit_action_text(struct arena *arena, const struct audit_action *ac
 	const char *text = entry_text(arena, &action->entry);
 	const size_t nr_shown = MIN(action->steps.nr, MAX_VPORTS_NAMED - 1);
 
+	list_for_each (step, &action->steps)
+		if (streq(step->operation, AUDIT_WAIVER))
+			text = with_waivers(arena, text, step);
 	if (streq(action->name, "vport-set")) {
 		for (size_t i = 0; i < nr_shown; i++)
 			text = appended(arena, text, "; ",

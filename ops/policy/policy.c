@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The operations that check or change the policy. A change writes only some of its parts, see
  * libdfw/model/policy/generation.h. */
+#include "ops/audit/audit.h"
 #include "ops/policy/assertions.h"
 #include "ops/policy/delegation.h"
 #include "ops/policy/drift.h"
@@ -199,6 +200,20 @@ static int prepare_update(const struct dfw_context *context, struct arena *arena
 	return r;
 }
 
+/* The daemon that writes and audits a change does not learn of the checks that run before it. */
+static void audit_waivers(const struct dfw_context *context, const struct policy_change *change,
+			  uint64_t generation)
+{
+	const struct force force = change->options->force;
+	_cleanup_json_ json_t *given = json_pack("{s:o}", "force", record_encode(force, &force));
+	const struct rpc_request request = {.arguments = given, .by = audit_user(context->user)};
+	_cleanup_audit_ struct audited_request audited = audit_begin(AUDIT_WAIVER, &request);
+
+	audited.entry.outcome = AUDIT_DONE;
+	audited.entry.generation = generation;
+	audit_submit(context->instance, &audited.entry);
+}
+
 /* Has the daemon write the change, and waits as the options say. */
 static int send_change(const struct dfw_context *context, struct arena *arena,
 		       const struct policy_change *change, struct written_policy *written)
@@ -218,6 +233,9 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 		return policy_change_refuse_stale(NULL, reply.written.generation);
 	*written = reply.written;
 	written->blockers = change->blockers;
+	if (is_waived_by_name(options->force, CHECKS_ALL) && written->changed.value &&
+	    kind_of_change(change) != CHANGE_FOUND)
+		audit_waivers(context, change, written->generation);
 
 	if (options->wait_ms.set && is_worth_waiting(&written->rollout)) {
 		r = wait_for_hosts(context, arena, MAX(options->wait_ms.value, 0), written);

@@ -218,6 +218,31 @@ names_monitored() {
         shows vm1 .outcome
 }
 it "a block names the VMs that ignore it" names_monitored
+unblocked() { ! ctl_on a block list | grep -F "$1" || because "$1 is blocked"; }
+# refused_block ADDRESS
+refused_block() {
+    view "policy?tab=blocks" && fill address "$1" && shows "Do it anyway" .outcome.bad
+}
+# An event that does not bubble changes the form without ending the offer.
+same_request() {
+    refused_block "${VM_IP[2]}" && click "the('input[name=address]')" && browse type /32 &&
+        holds "the('.outcome.bad') && !the('button', 'Do it anyway')" && unblocked "${VM_IP[2]}" &&
+        refused_block "${VM_IP[2]}" &&
+        holds "(field => (field.value = '${VM_IP[3]}',
+            field.dispatchEvent(new Event('input'))))(the('input[name=address]'))" &&
+        press "Do it anyway" && refused "request has changed" && unblocked "${VM_IP[3]}" &&
+        refused_block "${VM_IP[2]}" && press "Do it anyway" && shows "${VM_IP[2]}" tbody &&
+        bob unblock "${VM_IP[2]}"
+}
+it "Do it anyway repeats the refused request, and no other" same_request
+# waives ROW CHECK
+waives() { holds "all('tbody tr').some(row => /$1.*Waived checks: $2/s.test(row.textContent))"; }
+names_waivers() {
+    view audit && waives "Block address" covered-vport && waives "Change VM" lost-denial &&
+        waives "Apply policy" void-denial && waives "Roll back policy" tenant-part &&
+        ctl_on a audit | grep 'policy-rollback.*force ."tenant-part"' >/dev/null
+}
+it "the audit log names each waived check" names_waivers
 sentences() {
     view audit && picture audit-operators && shows "Block address" tbody &&
         holds "all('[data-label=Action]').every(cell => /^[A-Z][^-]+$/.test(cell.textContent))" &&
@@ -227,4 +252,36 @@ sentences() {
 it "the audit log tells all that in words" sentences
 as_editor() { log_in_anew eve --role editor --tier front && stale_tag front-env one two; }
 it "an editor's change of a tag has a base, too" as_editor
+# ---- The next user of the tab --------------------------------------------------------------------
+
+# Ends the session as its expiry does. The tab keeps its storage.
+loses_session() {
+    holds "fetch('api/v1/logout', {method: 'POST', body: '{}',
+        headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw'}}) && true" &&
+        holds "!!the('.login')"
+}
+keeps_own_draft() {
+    local token
+    token=$(ctl_on a token add cat --role operator) && press "Log out" && send_token "$token" &&
+        shows cat .user && drafts "secret: drop in service tcp 7400" && loses_session &&
+        send_token "$token" && shows cat .user && view "policy?tab=edit" &&
+        holds "draftText().includes('secret')"
+}
+it "a draft outlasts the session of its user" keeps_own_draft
+hides_draft() {
+    ctl_on a token revoke cat >/dev/null && log_in dan --role editor --tier front &&
+        view "policy?tab=edit" && holds "draftText().includes('7303') &&
+            !(draftText() + JSON.stringify(sessionStorage)).includes('secret')"
+}
+it "the next user of the tab gets nothing of it" hides_draft
+yields_to_other_tab() {
+    local token
+    token=$(ctl_on a token add fay --role operator) &&
+        holds "cursorAfter(1)" && browse type " # private" && freezes &&
+        holds "fetch('api/v1/login', {method: 'POST', body: JSON.stringify({token: '$token'}),
+            headers: {'Content-Type': 'application/json', 'X-Requested-With': 'dfw'}})
+            .then(() => open('.', '_blank', 'noopener')) && true" &&
+        shows fay .user && holds "ready() && !JSON.stringify(sessionStorage).includes('private')"
+}
+it "nor does a user who logs in in another tab" yields_to_other_tab
 it "the page has had no errors" no_errors

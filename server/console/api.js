@@ -53,15 +53,27 @@ function ask(name, values, signal) {
   return request(`operations/${name}`, body, signal);
 }
 
-let waived = []; // {operation, check} for the running action
+// The refused request that the running action repeats, as {request, checks}, or null.
+let waiver = null;
 
-// Like ask(), but without the checks that the user has waived.
-export function call(name, values = {}) {
-  const force = waived.filter(({operation}) => operation === name).map(({check}) => check);
+// Like ask(). A waiver holds only for the very request that was refused.
+export async function call(name, values = {}) {
+  const request = {name, text: JSON.stringify(values)};
+  const force = waiver?.request.name === name ? waiver.checks : [];
+  if (force.length && request.text !== waiver.request.text)
+    throw new Error('Nothing was done, since the request has changed after its refusal.');
   return ask(name, force.length ? {...values, force} : values).catch(error =>
-    Promise.reject(Object.assign(error, {operation: name})),
+    Promise.reject(Object.assign(error, {request, force})),
   );
 }
+
+// Ends the offer to repeat a refused request, since the page no longer shows that request.
+export function withdrawOffer() {
+  if (!session.outcome?.waive) return;
+  session.outcome.waive = null;
+  redraw();
+}
+addEventListener('input', withdrawOffer);
 
 // The queries that the page shows now, by their operation and arguments.
 const queries = new Map();
@@ -143,25 +155,25 @@ export function noticeStatus({generation = 0, went_back_to: wentBack}) {
 
 // Runs one action of the user at a time, and shows its error or the sentence that it returns.
 // If a check that may be waived has refused it, the outcome has `waive`, which repeats the action.
-export async function act(action, waivers = []) {
+export async function act(action, granted = null) {
   if (session.acting) return;
   Object.assign(session, {acting: true, outcome: null, made: null});
-  waived = waivers;
+  waiver = granted;
   redraw();
   try {
     const text = await action();
     session.outcome = text ? {text, generation: session.made} : null;
   } catch (error) {
-    const {message, isLost, operation, check} = error;
-    const isNew = check && !waivers.some(one => one.operation === operation && one.check === check);
+    const {message, isLost, request, force, check} = error;
+    const isNew = check && request && !force.includes(check);
     session.outcome = {
       text: isLost ? `${message} It may have carried out the request all the same.` : message,
       failed: true,
       generation: session.made,
-      waive: isNew && (() => act(action, [...waivers, {operation, check}])),
+      waive: isNew && (() => act(action, {request, checks: [...force, check]})),
     };
   }
-  waived = [];
+  waiver = null;
   session.acting = false;
   refresh();
   redraw();

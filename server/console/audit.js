@@ -40,9 +40,8 @@ export const outcomeOf = entry => [
 
 const VERBS = {add: 'add', set: 'change', del: 'delete'};
 // Arguments that the row shows elsewhere, or that matter only between the hosts.
-const UNSHOWN = /^(name|vms?|nic|batch|without_host|keeps_reason|wait_ms|etag|base|dry_run)$/;
+const UNSHOWN = /^(name|vms?|nic|batch|without_host|keeps_reason|wait_ms|etag|base|dry_run|force)$/;
 const LABELS = {
-  force: 'waived checks',
   tag_changes: 'tags',
   confirm: 'seconds to confirm',
   confirms: 'keep enforcing',
@@ -50,6 +49,7 @@ const LABELS = {
 const TITLES = new Map(
   Object.entries({
     'policy-apply': 'Apply policy',
+    'policy-waive': 'Waive checks',
     'policy-revert': 'Roll back unconfirmed policy',
     'policy-confirm': 'Confirm policy',
     'policy-rollback': 'Roll back policy',
@@ -204,12 +204,24 @@ function changeOf(action, withDiff) {
   );
 }
 
+// A bare --force is `true`. The waivers of a change of the policy have an entry of their own.
+function waiversOf(action) {
+  const checks = new Set(
+    action
+      .filter(({operation}) => !/^(policy-apply|stage-)/.test(operation))
+      .flatMap(entry => entry.arguments.force || []),
+  );
+  const names = [...checks].map(check => (check === true ? 'the first that refused' : check));
+  return names.length > 0 && h('div.remark.warn', `Waived checks: ${names.join(', ')}`);
+}
+
 const details = action =>
   panel(
     titleOf(action[0]),
     () => change({entry: null}),
     facts({Time: action[0].time, User: action[0].who, Object: objectOf(action)}),
     changeOf(action, true),
+    waiversOf(action),
     h('h3', 'Log entries'),
     action.map(entry =>
       h(
@@ -253,7 +265,8 @@ export function auditView(values) {
             User: ([entry]) => userName(entry.who),
             Action: ([entry]) => h('b', titleOf(entry)),
             Object: objectOf,
-            Change: action => h('div.long', changeOf(action, withDiff.includes(action))),
+            Change: action =>
+              h('div.long', changeOf(action, withDiff.includes(action)), waiversOf(action)),
             Outcome: ([entry]) => outcomeOf(entry),
           },
           {

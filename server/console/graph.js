@@ -4,6 +4,7 @@ import * as dagre from '@dagrejs/dagre';
 import {endOf, nest, nodeId} from './applications.js';
 import {collide, lanesOf, placeInGrid, routeAround} from './grid.js';
 import {classifyOutside} from './outside.js';
+import {onRestore, store} from './storage.js';
 import {count, number, service, some, vmNames} from './words.js';
 
 const WHOLE_CARDS = 56; // more cannot be read on one screen
@@ -579,17 +580,13 @@ const framed = ({cards}) =>
     .sort()
     .join();
 
-// The most recent layouts as {scope, key, places}, newest first. They name VMs, so they are kept in
-// the tab's session storage, which a logout clears.
-let layouts = JSON.parse(sessionStorage.layouts ?? '[]').filter(({places}) => places.frames);
+// The most recent layouts as {scope, key, places}, newest first.
+let layouts = [];
+onRestore('layouts', stored => (layouts = stored));
 
 function remember(next) {
   layouts = [next, ...layouts.filter(({scope}) => scope !== next.scope)].slice(0, KEPT_LAYOUTS);
-  try {
-    sessionStorage.layouts = JSON.stringify(layouts);
-  } catch {
-    sessionStorage.removeItem('layouts'); // the storage is full: they last until a reload
-  }
+  store('layouts', layouts);
 }
 
 // Forgets the layout that is on the screen, in all scopes that share it.

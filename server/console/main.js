@@ -18,6 +18,7 @@ import {action, may, note, timer} from './parts.js';
 import {policyView} from './policy.js';
 import {reportView} from './report.js';
 import {WAIT_MS, applied, hasDraft} from './review.js';
+import {openStorage} from './storage.js';
 import {vmsView} from './vms.js';
 import {count, userName} from './words.js';
 
@@ -43,6 +44,12 @@ async function leave(path, body) {
   if (hasDraft() && !confirm(`Log ${session.me.name} out, and discard the draft?`)) return;
   await request(path, body);
   sessionStorage.clear();
+  location.reload();
+}
+
+// The page is emptied first, since unsaved edits let the user cancel a reload.
+function yieldTab() {
+  mount(() => note('bad', 'Another user has logged in. Reload this page.'));
   location.reload();
 }
 
@@ -219,6 +226,7 @@ if (localStorage.theme) document.documentElement.dataset.theme = localStorage.th
 const token = takeToken();
 try {
   session.me = await request('me');
+  openStorage(session.me, yieldTab);
   mount(page);
   followLink(token);
 } catch (error) {

@@ -5,6 +5,7 @@ import {KINDS, changeText, kindOf, stateText} from './cells.js';
 import {h, redraw} from './page.js';
 import {action, answer, badge, facts, may, named, note, panel, ruleLink, table} from './parts.js';
 import {amendDraft} from './review.js';
+import {onRestore, store} from './storage.js';
 import {fetchSuggestion} from './suggestion.js';
 import {VERDICTS, count, number, port, service, some, time} from './words.js';
 
@@ -26,8 +27,9 @@ async function changePath(question, change) {
 // ---- Denied flows -------------------------------------------------------------------------------
 
 // No flow is ticked at first: among the attempts may be an intruder's.
-const ticked = new Set(JSON.parse(sessionStorage.ticked ?? '[]'));
-const keepTicks = () => (sessionStorage.ticked = JSON.stringify([...ticked]));
+let ticked = new Set();
+onRestore('ticked', stored => (ticked = new Set(stored)));
+const keepTicks = () => store('ticked', [...ticked]);
 
 const flowId = row => `${row.from.name} ${row.to.name} ${port(row)}`;
 

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 // The draft of a policy, and the steps that make a policy active: review, stage and apply.
-import {call, query, session} from './api.js';
+import {call, query, session, withdrawOffer} from './api.js';
 import {editor} from './editor.js';
 import {effects} from './effects.js';
 import {mergeFiles, sameFiles, textDiff} from './lines.js';
@@ -8,6 +8,7 @@ import {changedFiles, outlineOfChanges} from './outline.js';
 import {change, go, h, redraw} from './page.js';
 import {FLOW_COLUMNS, action, answer, badge, may, note, select, table, to} from './parts.js';
 import {inOwnWords} from './refusals.js';
+import {onRestore, store} from './storage.js';
 import {fetchSuggestion, suggestionControls} from './suggestion.js';
 import {PAST_COLUMNS, connections, historyGaps, historyStart} from './traffic.js';
 import {count, findingText, number, service, time, userName} from './words.js';
@@ -20,12 +21,16 @@ const UNFOLDED = 3; // remarks beside the editor
 // ---- The draft ----------------------------------------------------------------------------------
 
 // {main, files, base, original}: `base` is the generation that it was made from, and `original` has
-// that generation's files. The draft survives a reload and a new login.
-let draft = JSON.parse(sessionStorage.draft ?? null);
-let checked = draft;
+// that generation's files. The draft survives a reload, and a new login of its user.
+let draft = null;
+let checked = null;
 let reviewed = null;
 let timer;
-let suggestion = JSON.parse(sessionStorage.suggestion ?? null); // the draft was made from it
+let suggestion = null; // the draft was made from it
+onRestore('draft', stored => {
+  ({draft, suggestion} = stored);
+  checked = draft;
+});
 let isStored = true;
 addEventListener('beforeunload', event => isStored || event.preventDefault());
 
@@ -38,14 +43,8 @@ function keep(next) {
   draft = next;
   reviewed = null;
   form.comment = '';
-  try {
-    sessionStorage.draft = JSON.stringify(draft);
-    sessionStorage.suggestion = JSON.stringify(suggestion);
-    isStored = true;
-  } catch {
-    sessionStorage.clear(); // too large: it lasts until a reload
-    isStored = false;
-  }
+  isStored = store('draft', {draft, suggestion});
+  withdrawOffer();
 }
 
 function reset(next, origin = null) {
