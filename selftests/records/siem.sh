@@ -62,5 +62,11 @@ has_change() {
         not grep -v 'audit: \|VERDICT=\|rsyslogd' received || because "$(cat host received)"
 }
 it "the SIEM gets the changes that have waited for it, and no other line of dfwd" has_change
+# Like imjournal, this line has no blank between the tag and the message.
+without_blank() {
+    printf '<30>Jan  1 00:00:00 dfwd[1]:audit: unpadded' | nc -uUw 0 log &&
+        until_true 30 grep -q 'audit: unpadded' received || because "$(cat host received)"
+}
+it "also a change whose message begins without a blank" without_blank
 has_drop() { closed "$WIRE" "${VM_IP[1]}" 23 && grep -q "VERDICT=drop.*DPT=23 " received; }
 it "and the drops" until_true 30 has_drop
