@@ -30,7 +30,9 @@ check_folder() {
 # Another program's damaged file is no reason to stop. An entry that stays lets pods pass.
 unchain() { dfw-follow --unchain kubernetes || :; }
 
-follower_runs() { echo '{"cniVersion": "1.1.0"}' | CNI_COMMAND=STATUS /usr/lib/dfw/cni/dfw-cni; }
+follower_runs() {
+    echo '{"cniVersion": "1.1.0", "probe": true}' | CNI_COMMAND=STATUS /usr/lib/dfw/cni/dfw-cni
+}
 
 # The node may have neither the plugin's libraries nor a shell. So the plugin gets a folder with its
 # libraries, and the runtime starts a "#!" line that names their loader.

@@ -249,6 +249,10 @@ static int call_follower(const char *command, const json_t *config, int *r)
 	if (*r < 0)
 		return CNI_WRONG_CONFIGURATION;
 	if (streq(command, "STATUS")) {
+		/* A failure would make the node NotReady, and so take its running pods out of their
+		 * Services at each restart of the follower. ADD waits for the follower instead. */
+		if (!json_is_true(json_object_get(config, "probe")))
+			return 0;
 		*r = ask_follower(instance, NULL, 0);
 		return *r < 0 ? CNI_NOT_AVAILABLE : 0;
 	}

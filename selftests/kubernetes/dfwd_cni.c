@@ -104,9 +104,13 @@ static void test_without_follower(void)
 		{"ADD", "'prevResult': {'interfaces': [{'name': 'veth2'}]}", "A=", 7},
 		{"ADD", "'prevResult': {'interfaces': [{'name': 'veth1', 'sandbox': '/n'}]}",
 		 "A=", 7},
-		{"STATUS", CHAINED, "A=", 50},
+		{"STATUS", CHAINED ", 'probe': true", "A=", 50},
 	};
 
+	TEST("the node stays ready while dfw-follow is away")
+	{
+		CHECK(plugin_ends(plugin_start("STATUS", CHAINED, "A="), 0, ""));
+	}
 	TEST("a wrong call has the error code of the specification")
 	{
 		for (size_t i = 0; i < ARRAY_SIZE(refusals); i++)
@@ -156,9 +160,9 @@ static void test_with_follower(uint32_t veth1)
 				       "{}"));
 		CHECK(plugin_ends(plugin, 0, ""));
 	}
-	TEST("the plugin is available while dfw-follow listens")
+	TEST("a probe succeeds while dfw-follow listens")
 	{
-		CHECK(plugin_ends(plugin_start("STATUS", CHAINED, "A="), 0, ""));
+		CHECK(plugin_ends(plugin_start("STATUS", CHAINED ", 'probe': true", "A="), 0, ""));
 	}
 }
 
