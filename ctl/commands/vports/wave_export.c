@@ -10,9 +10,11 @@
 #include "ops/vports/machines.h"
 #include "policy/machine_tags.h"
 
-#define NSX_PATCH_FIELDS(F)                                    \
-	F(json, body, OPERATOR, "what the file has")           \
-	F(u32, groups, OPERATOR, "the number of groups in it") \
+#define NSX_PATCH_FIELDS(F)                                                             \
+	F(json, body, OPERATOR, "what the file has")                                    \
+	F(json, further_bodies, OPERATOR, "what exceeds the size of one request")       \
+	F(u32, groups, OPERATOR, "the number of groups in them")                        \
+	F(string_map, left_out, OPERATOR, "by a group's path: why NSX would refuse it") \
 	F(string_list, other_roots, OPERATOR, "these paths have further groups to write")
 COMMAND_RESULT_DECLARE(nsx_patch, NSX_PATCH_FIELDS);
 RECORD_DEFINE(nsx_patch, NSX_PATCH_FIELDS);
@@ -76,13 +78,41 @@ static enum exit_status list_moved(const struct invocation *call, struct arena *
 	return EXIT_DONE;
 }
 
+/* Returns the file for the body at `index`: moved.json, then moved-2.json, and so on. */
+static const char *file_of_body(struct arena *arena, const char *file, size_t index)
+{
+	const char *suffix = string_or(strrchr(basename(file), '.'), file + strlen(file));
+
+	if (index == 0)
+		return file;
+	return arena_printf(arena, "%.*s-%zu%s", (int)(suffix - file), file, index + 1, suffix);
+}
+
+/* Writes each body into its own file, or without `file` to the standard output. */
+static bool write_bodies(struct arena *arena, const json_t *bodies, const char *file)
+{
+	const json_t *body;
+	size_t i;
+
+	json_array_foreach (bodies, i, body) {
+		_cleanup_free_ char *text = must_have(json_dumps(body, JSON_INDENT(2)));
+
+		if (!file)
+			puts(text);
+		else if (!import_written(file_of_body(arena, file, i),
+					 arena_printf(arena, "%s\n", text)))
+			return false;
+	}
+	return true;
+}
+
 static enum exit_status run_wave_export(const struct invocation *call)
 {
 	const char *root = string_or(given_value(call, "--root"), "/infra");
 	const char *file = given_value(call, "--output");
 	_cleanup_(firewall_free) struct firewall firewall = {};
 	struct arena *arena = &firewall.arena;
-	_cleanup_free_ char *text = NULL;
+	_cleanup_json_ json_t *body = nullptr;
 	struct moved_vms moved = {};
 	struct nsx_moved result;
 	enum exit_status status;
@@ -100,14 +130,24 @@ static enum exit_status run_wave_export(const struct invocation *call)
 	log_set_level(LOG_INFO);
 	if (r < 0)
 		return input_error("%s", failure_text(r));
-	text = must_have(json_dumps(result.body, JSON_INDENT(2)));
-	if (file && !import_written(file, arena_printf(arena, "%s\n", text)))
+	if (!file && !call->json && json_array_size(result.bodies) > 1)
+		return input_error("%zu groups are too many for one request of NSX: give --output",
+				   result.nr_groups);
+	if ((file || !call->json) && !write_bodies(arena, result.bodies, file))
 		return EXIT_FAILED;
+	body = json_incref(json_array_get(result.bodies, 0));
+	json_array_remove(result.bodies, 0);
 	if (call->json)
-		return print_record(nsx_patch, result.body, (uint32_t)result.nr_groups,
-				    result.other_roots);
-	if (!file)
-		puts(text);
+		return print_record(nsx_patch, body, result.bodies, (uint32_t)result.nr_groups,
+				    result.left_out, result.other_roots);
+	list_for_each (group, &result.left_out)
+		print_error(
+			"warning: the group %s is left out, since %s; in NSX, its rules will miss "
+			"the moved VMs",
+			group->key, group->value);
+	for (size_t i = 1; i <= json_array_size(result.bodies); i++)
+		print_error("warning: one request cannot take all groups: also send %s",
+			    file_of_body(arena, file, i));
 	print_error("note: it changes %zu groups below %s; no real NSX has read such a file, so "
 		    "check it first",
 		    result.nr_groups, root);
@@ -136,8 +176,9 @@ const struct command wave_export_command = {
 	OPTIONS(export_options),
 	.help = "write the addresses of announced and moved VMs into their groups, as JSON for NSX",
 	.details = "The result is the body for PATCH /policy/api/v1/infra. It has each group as it "
-		   "is in the files, with one further criterion, which later exports replace and "
-		   "imports ignore. No real NSX has read it.",
+		   "is in the files, with further criteria, which later exports replace and "
+		   "imports ignore. What exceeds one request goes into numbered files. Groups that "
+		   "NSX would refuse are left out, and named. No real NSX has read the result.",
 	.signature = signature_of_nsx_patch,
 	.anywhere = true,
 	.run = run_wave_export,
