@@ -474,6 +474,8 @@ int setup_check(struct follow *follow)
 			print_once(&printed, dict_key(object), "it cannot be read");
 		print_once(&printed, dict_key(object), object->invalid);
 		print_once(&printed, dict_key(object), object->denial);
+		list_for_each (text, &object->given.bad_rules)
+			print_once(&printed, dict_key(object), *text);
 		list_for_each (text, &object->given.errors)
 			print_once(&printed, dict_key(object), *text);
 		list_for_each (text, &object->given.warnings)

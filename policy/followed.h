@@ -14,6 +14,9 @@
  * build. */
 #define FOLLOWED_CLOSED "dfw-closed-"
 
+/* The only tier of a follower whose rules can name trusted resolvers. */
+#define FOLLOWED_RESOLVERS "k8s-resolvers"
+
 #define KUBE_FOLLOWER "kubernetes"
 #define PVE_FOLLOWER  "proxmox"
 

@@ -119,6 +119,7 @@ MAP_DECLARE(followed_addresses);
  *           has its guards already goes on, and reports an error.
  * errors    Say that traffic is not filtered as the platform wants. A platform reports a guest's
  *           start and end with a delay, so for ten seconds they count as warnings.
+ * bad_rules Say that rules cannot be read, or are replaced by a denial. They are errors at once.
  */
 #define FOLLOW_OBJECT_FIELDS(F)                                                                   \
 	F(optional_string, guest, VIEWER, "the start of its vports' ids", .omit_empty = true)     \
@@ -136,6 +137,7 @@ MAP_DECLARE(followed_addresses);
 	F(optional_string, inspector, VIEWER, "the inspector that it needs", .omit_empty = true)  \
 	F(optional_string, refusal, VIEWER, "why the host is not supported", .omit_empty = true)  \
 	F(string_list, errors, VIEWER, "they make `dfwctl status` fail", .omit_empty = true)      \
+	F(string_list, bad_rules, VIEWER, "so do these", .omit_empty = true)                      \
 	F(string_list, warnings, VIEWER, "texts for `dfwctl status`")
 RECORD_DECLARE(follow_object, FOLLOW_OBJECT_FIELDS);
 

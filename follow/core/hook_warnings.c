@@ -26,6 +26,7 @@ static void update_warnings(struct vport_pass *pass, const struct follow_object 
 {
 	struct string_list texts = {};
 
+	strings_extend(&pass->arena, &texts, &object->bad_rules);
 	strings_extend(&pass->arena, &texts, &object->warnings);
 	list_for_each (wanted, &object->vports) {
 		const struct vport_info *vport = hooked_vport(pass, wanted);

@@ -312,50 +312,44 @@ struct warning_collector {
 	struct string_set about_files;
 };
 
-static void add_warning(struct warning_collector *collector, const char *object, const char *text)
+static void add_finding(struct warning_collector *collector, const char *object, const char *text,
+			bool is_error)
 {
 	if (!has_text(text))
 		return;
-	/* A warning "FILE:LINE: text" about a shared file comes from many objects. Show it once. */
+	/* A text "FILE:LINE: text" about a shared file comes from many objects. Show it once. */
 	if (text[strcspn(text, " :")] == ':' && !string_set_add(&collector->about_files, text))
 		return;
 	*list_push(collector->arena, &collector->list) =
-		(struct object_warning){.object = object, .text = text};
+		(struct object_warning){.object = object, .text = text, .is_error = is_error};
+}
+
+static void add_findings(struct warning_collector *collector, const char *object,
+			 const struct string_list *texts, bool is_error)
+{
+	const size_t limit = collector->list.nr + MAX_OBJECT_WARNINGS;
+
+	list_for_each (text, texts) {
+		if (collector->list.nr == limit) {
+			add_finding(collector, object,
+				    "it has more warnings: see `dfw-follow --print`", is_error);
+			return;
+		}
+		add_finding(collector, object, *text, is_error);
+	}
 }
 
 static void add_object_errors(struct warning_collector *collector, const char *name,
 			      const struct tracked_object *object)
 {
-	const struct string_list *errors = &object->given.errors;
-
-	if (object->given.refusal)
-		*list_push(collector->arena, &collector->list) = (struct object_warning){
-			.object = name, .text = object->given.refusal, .is_error = true};
-	for (size_t i = 0; i < MIN(errors->nr, MAX_OBJECT_WARNINGS); i++)
-		*list_push(collector->arena, &collector->list) = (struct object_warning){
-			.object = name,
-			.text = errors->items[i],
-			.is_error = monotonic_ns() >= object->errors_ns + ERROR_AFTER_NS,
-		};
-}
-
-static void add_object_warnings(struct warning_collector *collector, const char *name,
-				const struct tracked_object *object)
-{
-	const size_t limit = collector->list.nr + MAX_OBJECT_WARNINGS;
-
 	if (object->unreadable)
-		add_warning(collector, name, "it cannot be read");
-	add_warning(collector, name, object->invalid);
-	add_warning(collector, name, object->denial);
-	list_for_each (text, &object->given.warnings) {
-		if (collector->list.nr == limit) {
-			add_warning(collector, name,
-				    "it has more warnings: see `dfw-follow --print`");
-			return;
-		}
-		add_warning(collector, name, *text);
-	}
+		add_finding(collector, name, "it cannot be read", true);
+	add_finding(collector, name, object->given.refusal, true);
+	add_finding(collector, name, object->invalid, true);
+	add_finding(collector, name, object->denial, true);
+	add_findings(collector, name, &object->given.bad_rules, true);
+	add_findings(collector, name, &object->given.errors,
+		     monotonic_ns() >= object->errors_ns + ERROR_AFTER_NS);
 }
 
 /* The NICs of one guest often have the same warning, which is listed once. */
@@ -384,7 +378,7 @@ struct object_warning_list follow_warnings(const struct follow *follow, struct a
 		add_object_errors(&collector, dict_key(object), object);
 	add_vport_warnings(&collector, follow);
 	dict_for_each (object, &follow->objects)
-		add_object_warnings(&collector, dict_key(object), object);
+		add_findings(&collector, dict_key(object), &object->given.warnings, false);
 	dict_clear(&collector.about_files);
 	return collector.list;
 }

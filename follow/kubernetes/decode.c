@@ -306,6 +306,9 @@ static struct kube_vm_nic vm_nic(struct arena *arena, const json_t *object, cons
 		.bridged = JSON_AT(spec, "bridge") != NULL,
 	};
 
+	/* As with "resourceClaim", whose driver hands the guest a device of its own. */
+	if (!JSON_AT(entry, "pod") && !JSON_AT(entry, "multus"))
+		nic.unfiltered = name;
 	add_reported(arena, &nic.ips, JSON_AT(status, "ipAddresses"));
 	/* The status describes the source pod, which may still have a name such as net1. */
 	strings_add(arena, &nic.interfaces, json_text(status, "podInterfaceName"));

@@ -49,6 +49,10 @@ kube_decoder kube_decode_service, kube_decode_slice;
 kube_decoder kube_decode_network_policy, kube_decode_multi_policy, kube_decode_cluster_policy;
 kube_decoder kube_decode_admin_policy, kube_decode_baseline_policy;
 
+/* Hashes the policy's egress rules, name and priority, but not its pod selector. Pods whose
+ * policies have the same hashes get the same egress verdicts. */
+void kube_digest_egress(struct arena *arena, struct kube_policy *policy);
+
 /* These begin the titles of the two older kinds of cluster-wide policies, as kubectl abbreviates
  * them. All three kinds may use the same name. */
 #define KUBE_ADMIN_PREFIX    "anp/"

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Decodes each kind of network policy into struct kube_policy. A part that is invalid or unknown
- * fails closed: it allows nothing, and the policy gets a warning. The parsing functions return
+ * fails closed: it allows nothing, and `status` reports the policy. The parsing functions return
  * whether their part is valid. */
+#include "common/base/word_list.h"
 #include "follow/kubernetes/decode.h"
 #include "policy/policy.h"
 
@@ -10,9 +11,12 @@ static const struct {
 	const char *rules;
 	const char *type;
 	const char *peers;
+	const char *members;	     /* of a NetworkPolicy's rule */
+	const char *cluster_members; /* of a cluster-wide policy's */
 } words[] = {
-	[KUBE_INGRESS] = {"ingress", "Ingress", "from"},
-	[KUBE_EGRESS] = {"egress", "Egress", "to"},
+	[KUBE_INGRESS] = {"ingress", "Ingress", "from", "from ports",
+			  "name action from ports protocols"},
+	[KUBE_EGRESS] = {"egress", "Egress", "to", "to ports", "name action to ports protocols"},
 };
 
 static bool absent_or(const json_t *value, json_type type)
@@ -20,12 +24,14 @@ static bool absent_or(const json_t *value, json_type type)
 	return !value || json_is_null(value) || json_typeof(value) == type;
 }
 
-static bool has_only(const json_t *object, const char *first, const char *second)
+/* Whether the value is absent, or an object with no other members than these. A later version of
+ * the API may narrow a rule by a new member. */
+static bool has_only(const json_t *object, const char *keys)
 {
 	EACH_MEMBER (value, object)
-		if (!streq(KEY_OF(value), first) && !streq(KEY_OF(value), second))
+		if (!json_is_null(value) && !word_listed(keys, KEY_OF(value)))
 			return false;
-	return true;
+	return absent_or(object, JSON_OBJECT);
 }
 
 /* ---- Selectors, prefixes and ports ----------------------------------------------------------- */
@@ -58,7 +64,8 @@ static bool add_expression(struct arena *arena, struct kube_requirement_list *se
 		fits = streq(test, "In") || streq(test, "NotIn");
 	else
 		fits = streq(test, "Exists") || streq(test, "DoesNotExist");
-	return fits && add_requirement(arena, selector, &requirement);
+	return fits && has_only(expression, "key operator values") &&
+	       add_requirement(arena, selector, &requirement);
 }
 
 /* Parses a label selector. Even on failure it sets *selector, which then lacks the invalid
@@ -68,9 +75,8 @@ static bool read_selector(struct arena *arena, const json_t *given, const char *
 {
 	const json_t *labels = JSON_AT(given, "matchLabels");
 	const json_t *expressions = JSON_AT(given, "matchExpressions");
-	bool valid = absent_or(given, JSON_OBJECT) && absent_or(labels, JSON_OBJECT) &&
-		     absent_or(expressions, JSON_ARRAY) &&
-		     has_only(given, "matchLabels", "matchExpressions");
+	bool valid = absent_or(labels, JSON_OBJECT) && absent_or(expressions, JSON_ARRAY) &&
+		     has_only(given, "matchLabels matchExpressions");
 
 	*selector = arena_new(arena, struct kube_requirement_list, 1);
 	EACH_MEMBER (value, labels) {
@@ -163,9 +169,7 @@ static void warn_of_rule(struct arena *arena, struct kube_policy *policy,
 					       words[rule->direction].rules, rule->index, effect);
 }
 
-/* Hashes the policy's egress rules, name and priority, but not its pod selector. Pods whose
- * policies have the same hashes get the same egress verdicts. */
-static void digest_egress(struct arena *arena, struct kube_policy *policy)
+void kube_digest_egress(struct arena *arena, struct kube_policy *policy)
 {
 	struct kube_policy egress = {.title = policy->title, .priority = policy->priority};
 
@@ -186,8 +190,10 @@ static bool add_peer(struct arena *arena, struct kube_peer_list *peers, const js
 	const bool has_selector = json_is_object(namespaces) || json_is_object(pods);
 	struct kube_peer peer = {};
 
+	if (!has_only(given, "namespaceSelector podSelector ipBlock"))
+		return false;
 	if (json_is_object(block))
-		return !has_selector &&
+		return !has_selector && has_only(block, "cidr except") &&
 		       add_ip_block(arena, peers, JSON_AT(block, "cidr"), JSON_AT(block, "except"));
 	if (!has_selector || !read_pods(arena, namespaces, pods, own_namespace, &peer))
 		return false;
@@ -200,7 +206,8 @@ static bool add_port(struct arena *arena, struct kube_port_list *ports, const js
 	const enum kube_protocol protocol = kube_read_protocol(given);
 	const uint16_t first = kube_read_port(given, "port");
 
-	if (!json_is_object(given) || protocol == KUBE_NO_PROTOCOL)
+	if (!json_is_object(given) || protocol == KUBE_NO_PROTOCOL ||
+	    !has_only(given, "protocol port endPort"))
 		return false;
 	if (JSON_AT(given, "endPort"))
 		return add_port_range(arena, ports, protocol, first,
@@ -218,7 +225,8 @@ static bool read_allow_rule(struct arena *arena, const json_t *given, const char
 	const json_t *peers = JSON_AT(given, words[rule->direction].peers);
 	const json_t *ports = JSON_AT(given, "ports");
 	bool valid = json_is_object(given) && absent_or(peers, JSON_ARRAY) &&
-		     absent_or(ports, JSON_ARRAY);
+		     absent_or(ports, JSON_ARRAY) &&
+		     has_only(given, words[rule->direction].members);
 
 	rule->action = KUBE_ALLOW;
 	/* In the API an empty list matches everything. In struct kube_rule NULL does, and an empty
@@ -280,13 +288,15 @@ static void read_namespaced_policy(struct arena *arena, const json_t *object,
 	bool isolates[2] = {};
 	const bool valid =
 		read_pods(arena, NULL, JSON_AT(spec, "podSelector"), namespace, &policy->subject) &&
-		read_policy_types(spec, isolates);
+		read_policy_types(spec, isolates) &&
+		has_only(spec, "podSelector policyTypes ingress egress");
 
 	policy->title = kube_title(arena, object);
 	policy->tier = KUBE_NAMESPACES;
 	if (!valid)
-		policy->warning = "spec.podSelector or spec.policyTypes is not valid: it isolates "
-				  "pods, and allows nothing";
+		policy->warning =
+			"spec.podSelector, spec.policyTypes or another member is not valid: "
+			"it isolates pods, and allows nothing";
 	for (enum kube_direction direction = KUBE_INGRESS; direction <= KUBE_EGRESS; direction++) {
 		const json_t *rules = JSON_AT(spec, words[direction].rules);
 
@@ -297,7 +307,7 @@ static void read_namespaced_policy(struct arena *arena, const json_t *object,
 		*list_push(arena, &policy->rules) =
 			new_rule(policy, direction, json_array_size(rules));
 	}
-	digest_egress(arena, policy);
+	kube_digest_egress(arena, policy);
 }
 
 bool kube_decode_network_policy(struct arena *arena, const json_t *object, void *record)
@@ -347,17 +357,10 @@ void kube_shrink_policy(struct arena *arena, void *record)
 				       "the policies of its namespace take more than %ld MiB: "
 				       "delete it, or delete others and change it",
 				       KUBE_POLICY_QUOTA >> 20);
-	digest_egress(arena, policy);
+	kube_digest_egress(arena, policy);
 }
 
 /* ---- ClusterNetworkPolicy, and its predecessors ---------------------------------------------- */
-
-/* What the API of ClusterNetworkPolicy has renamed since AdminNetworkPolicy. */
-struct cluster_api {
-	const char *allow; /* the action */
-	const char *ports; /* the member of a rule */
-	bool (*add_port)(struct arena *arena, struct kube_port_list *ports, const json_t *given);
-};
 
 /* Reads the subject, or a peer that selects pods. It has either "namespaces" or "pods". */
 static bool read_cluster_pods(struct arena *arena, const json_t *given, struct kube_peer *peer)
@@ -368,7 +371,40 @@ static bool read_cluster_pods(struct arena *arena, const json_t *given, struct k
 	if (!namespaces)
 		namespaces = JSON_AT(pods, "namespaceSelector");
 	return read_pods(arena, namespaces, JSON_AT(pods, "podSelector"), NULL, peer) && has_one &&
-	       has_only(pods, "namespaceSelector", "podSelector");
+	       has_only(given, "namespaces pods") &&
+	       has_only(pods, "namespaceSelector podSelector");
+}
+
+/* Until v0.1.2 of the API, a peer's "namespaces" is no selector, but has one of these members. */
+static const json_t *early_namespaces_of(const json_t *peer)
+{
+	const json_t *own = JSON_AT(peer, "namespaces");
+
+	if (JSON_AT(own, "namespaceSelector") || JSON_AT(own, "sameLabels") ||
+	    JSON_AT(own, "notSameLabels"))
+		return own;
+	return JSON_AT(peer, "pods", "namespaces");
+}
+
+static bool add_early_peer(struct arena *arena, struct kube_peer_list *peers, const json_t *given)
+{
+	const json_t *namespaces = early_namespaces_of(given), *pods = JSON_AT(given, "pods");
+	const json_t *selector = JSON_AT(namespaces, "namespaceSelector");
+	struct kube_peer peer = {.differs = JSON_AT(namespaces, "notSameLabels") != nullptr};
+	const json_t *labels = JSON_AT(namespaces, peer.differs ? "notSameLabels" : "sameLabels");
+
+	EACH_ELEMENT (label, labels)
+		strings_add(arena, &peer.compared,
+			    kube_tag_key(arena, "ns", string_or(json_string_value(label), "")));
+	if (json_object_size(namespaces) != 1 || (!selector && !json_is_array(labels)) ||
+	    peer.compared.nr != json_array_size(labels) ||
+	    !has_only(pods, "namespaces podSelector") ||
+	    !read_pods(arena, selector, JSON_AT(pods, "podSelector"), NULL, &peer))
+		return false;
+	/* An empty list of labels selects nothing. */
+	if (selector || peer.compared.nr > 0)
+		*list_push(arena, peers) = peer;
+	return true;
 }
 
 static bool add_domain(struct arena *arena, struct kube_peer_list *peers, const char *given)
@@ -407,6 +443,8 @@ static bool add_cluster_peer(struct arena *arena, struct kube_rule *rule, const 
 		return true;
 	if (json_is_object(nodes))
 		return read_selector(arena, nodes, "node", &list_push(arena, rule->peers)->nodes);
+	if (early_namespaces_of(given))
+		return add_early_peer(arena, rule->peers, given);
 	return read_cluster_pods(arena, given, list_push(arena, rule->peers));
 }
 
@@ -421,6 +459,9 @@ static bool add_cluster_port(struct arena *arena, struct kube_port_list *ports, 
 
 		if (!json_is_object(match))
 			continue;
+		if (!has_only(match, "destinationPort") || !has_only(range, "start end") ||
+		    json_object_size(JSON_AT(match, "destinationPort")) > 1)
+			return false;
 		if (json_object_size(match) == 0)
 			return add_all_ports(arena, ports, protocol);
 		if (number)
@@ -437,7 +478,8 @@ static bool add_admin_port(struct arena *arena, struct kube_port_list *ports, co
 	const json_t *number = JSON_AT(given, "portNumber"), *range = JSON_AT(given, "portRange");
 	const enum kube_protocol protocol = kube_read_protocol(number ? number : range);
 
-	if (json_object_size(given) != 1 || protocol == KUBE_NO_PROTOCOL)
+	if (json_object_size(given) != 1 || protocol == KUBE_NO_PROTOCOL ||
+	    !has_only(number, "protocol port") || !has_only(range, "protocol start end"))
 		return false;
 	if (number)
 		return add_port_range(arena, ports, protocol, kube_read_port(number, "port"),
@@ -448,78 +490,109 @@ static bool add_admin_port(struct arena *arena, struct kube_port_list *ports, co
 	return add_named_port(arena, ports, KUBE_NO_PROTOCOL, TEXT_AT(given, "namedPort"));
 }
 
-static const struct cluster_api cluster_api = {"Accept", "protocols", add_cluster_port};
-static const struct cluster_api admin_api = {"Allow", "ports", add_admin_port};
-
-/* On failure, only rule->action is meaningful. */
-static bool read_cluster_rule(struct arena *arena, const struct cluster_api *api,
-			      const json_t *given, struct kube_rule *rule)
+static bool read_cluster_peers(struct arena *arena, const json_t *given, struct kube_rule *rule)
 {
-	const json_t *protocols = JSON_AT(given, api->ports);
-	const char *action = TEXT_AT(given, "action");
+	const json_t *peers = JSON_AT(given, words[rule->direction].peers);
 
-	if (streq(action, api->allow))
+	rule->peers = arena_new(arena, struct kube_peer_list, 1);
+	EACH_ELEMENT (peer, peers)
+		if (!add_cluster_peer(arena, rule, peer))
+			return false;
+	return json_array_size(peers) > 0;
+}
+
+/* AdminNetworkPolicy and the first ClusterNetworkPolicy have "ports", and the later "protocols". */
+static bool read_cluster_ports(struct arena *arena, const json_t *given, struct kube_rule *rule)
+{
+	const json_t *ports = JSON_AT(given, "ports"), *protocols = JSON_AT(given, "protocols");
+
+	if (json_array_size(ports) > 0 || json_array_size(protocols) > 0)
+		rule->ports = arena_new(arena, struct kube_port_list, 1);
+	EACH_ELEMENT (port, ports)
+		if (!add_admin_port(arena, rule->ports, port))
+			return false;
+	EACH_ELEMENT (protocol, protocols)
+		if (!add_cluster_port(arena, rule->ports, protocol))
+			return false;
+	return absent_or(ports, JSON_ARRAY) && absent_or(protocols, JSON_ARRAY) &&
+	       (json_array_size(ports) == 0 || json_array_size(protocols) == 0);
+}
+
+/* If the peers or the ports are invalid, the rule gets all of that kind. */
+static bool read_cluster_rule(struct arena *arena, const json_t *given, struct kube_rule *rule)
+{
+	const char *action = TEXT_AT(given, "action");
+	bool valid = word_listed("Accept Allow Pass Deny", action) &&
+		     has_only(given, words[rule->direction].cluster_members);
+
+	if (word_listed("Accept Allow", action))
 		rule->action = KUBE_ALLOW;
 	else if (streq(action, "Pass"))
 		rule->action = KUBE_PASS;
-	else if (!streq(action, "Deny"))
-		return false;
-	rule->peers = arena_new(arena, struct kube_peer_list, 1);
-	EACH_ELEMENT (peer, JSON_AT(given, words[rule->direction].peers))
-		if (!add_cluster_peer(arena, rule, peer))
-			return false;
-	if (json_array_size(protocols) > 0)
-		rule->ports = arena_new(arena, struct kube_port_list, 1);
-	EACH_ELEMENT (protocol, protocols)
-		if (!api->add_port(arena, rule->ports, protocol))
-			return false;
-	return rule->peers->nr > 0 && absent_or(protocols, JSON_ARRAY);
+	if (!read_cluster_peers(arena, given, rule)) {
+		rule->peers = nullptr;
+		valid = false;
+	}
+	if (!read_cluster_ports(arena, given, rule)) {
+		rule->ports = nullptr;
+		valid = false;
+	}
+	return valid;
 }
 
 /* The specification says how a rule fails closed: an Accept matches nothing, and a Deny or a Pass
- * denies all. */
-static void add_cluster_rules(struct arena *arena, const struct cluster_api *api,
-			      struct kube_policy *policy, enum kube_direction direction,
-			      const json_t *spec, bool subject_valid)
+ * denies. Such a denial keeps those of its conditions that are valid. */
+static void add_cluster_rules(struct arena *arena, struct kube_policy *policy,
+			      enum kube_direction direction, const json_t *spec, bool spec_valid)
 {
 	EACH_ELEMENT (given, JSON_AT(spec, words[direction].rules)) {
 		struct kube_rule rule = new_rule(policy, direction, given_at);
-		const bool valid = read_cluster_rule(arena, api, given, &rule);
+		const bool valid = read_cluster_rule(arena, given, &rule);
 
-		if (!valid && rule.action == KUBE_ALLOW) {
+		if (!valid && rule.action == KUBE_ALLOW)
 			warn_of_rule(arena, policy, &rule, "it accepts nothing");
-			continue;
-		}
-		if (!valid) {
+		else if (!valid && !rule.peers && !rule.ports)
 			warn_of_rule(arena, policy, &rule, "it denies all");
-			rule = new_rule(policy, direction, rule.index);
-		}
-		if (!subject_valid && rule.action == KUBE_ALLOW)
-			continue;
-		if (!subject_valid)
+		else if (!valid)
+			warn_of_rule(arena, policy, &rule,
+				     "it denies all that its valid parts match");
+		if (!valid || !spec_valid) {
+			if (rule.action == KUBE_ALLOW)
+				continue;
 			rule.action = KUBE_DROP;
+		}
 		*list_push(arena, &policy->rules) = rule;
 	}
 }
 
-static void read_cluster_policy(struct arena *arena, const struct cluster_api *api,
-				const json_t *object, bool has_valid_tier,
+static bool has_valid_members(const json_t *spec)
+{
+	const json_t *priority = JSON_AT(spec, "priority");
+
+	return has_only(spec, "tier priority subject ingress egress") &&
+	       absent_or(JSON_AT(spec, "ingress"), JSON_ARRAY) &&
+	       absent_or(JSON_AT(spec, "egress"), JSON_ARRAY) &&
+	       absent_or(priority, JSON_INTEGER) &&
+	       json_integer_value(priority) == kube_read_port(spec, "priority");
+}
+
+static void read_cluster_policy(struct arena *arena, const json_t *object, bool has_valid_tier,
 				struct kube_policy *policy)
 {
 	const json_t *spec = JSON_AT(object, "spec");
 	const bool valid = read_cluster_pods(arena, JSON_AT(spec, "subject"), &policy->subject) &&
-			   has_valid_tier;
+			   has_valid_tier && has_valid_members(spec);
 
 	strings_add(arena, &policy->networks, POD_NETWORK);
 	if (!valid)
-		policy->warning = "spec.subject or spec.tier is not valid: it accepts nothing, and "
-				  "its other rules deny";
-	add_cluster_rules(arena, api, policy, KUBE_INGRESS, spec, valid);
-	add_cluster_rules(arena, api, policy, KUBE_EGRESS, spec, valid);
+		policy->warning = "spec.subject, spec.tier or another member is not valid: it "
+				  "accepts nothing, and its other rules deny";
+	add_cluster_rules(arena, policy, KUBE_INGRESS, spec, valid);
+	add_cluster_rules(arena, policy, KUBE_EGRESS, spec, valid);
 	if (streq(TEXT_AT(object, "metadata", "annotations", "dfw/private-addresses"), "true"))
 		list_for_each (rule, &policy->rules)
 			rule->private_addresses = rule->action == KUBE_ALLOW;
-	digest_egress(arena, policy);
+	kube_digest_egress(arena, policy);
 }
 
 bool kube_decode_cluster_policy(struct arena *arena, const json_t *object, void *record)
@@ -531,8 +604,7 @@ bool kube_decode_cluster_policy(struct arena *arena, const json_t *object, void 
 	policy->title = kube_title(arena, object);
 	policy->tier = streq(tier, "Baseline") ? KUBE_BASELINE : KUBE_ADMIN;
 	policy->priority = kube_read_port(JSON_AT(object, "spec"), "priority");
-	read_cluster_policy(arena, &cluster_api, object,
-			    streq(tier, "Admin") || streq(tier, "Baseline"), policy);
+	read_cluster_policy(arena, object, streq(tier, "Admin") || streq(tier, "Baseline"), policy);
 	return true;
 }
 
@@ -544,7 +616,7 @@ bool kube_decode_admin_policy(struct arena *arena, const json_t *object, void *r
 	policy->title = arena_printf(arena, KUBE_ADMIN_PREFIX "%s", kube_title(arena, object));
 	policy->tier = KUBE_ADMIN;
 	policy->priority = kube_read_port(JSON_AT(object, "spec"), "priority");
-	read_cluster_policy(arena, &admin_api, object, true, policy);
+	read_cluster_policy(arena, object, !JSON_AT(object, "spec", "tier"), policy);
 	return true;
 }
 
@@ -556,6 +628,6 @@ bool kube_decode_baseline_policy(struct arena *arena, const json_t *object, void
 	policy->title = arena_printf(arena, KUBE_BASELINE_PREFIX "%s", kube_title(arena, object));
 	policy->tier = KUBE_BASELINE;
 	policy->priority = UINT16_MAX; /* it has none, and is the last resort */
-	read_cluster_policy(arena, &admin_api, object, true, policy);
+	read_cluster_policy(arena, object, !JSON_AT(object, "spec", "tier"), policy);
 	return true;
 }

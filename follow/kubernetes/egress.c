@@ -499,10 +499,10 @@ static struct policy_items merge_pairs(struct translation *t, const struct pair_
 		const struct pair *pair = dict_get(pairs, *namespace);
 
 		if (pair->exceeds_budget)
-			kube_warn(t,
-				  "the Services of %s take too many rules or steps "
-				  "with its policies, so they are replaced by a denial",
-				  *namespace);
+			kube_report_bad_rules(t,
+					      "the Services of %s take too many rules or steps "
+					      "with its policies, so they are replaced by a denial",
+					      *namespace);
 		dict_for_each (rule, &pair->rules)
 			merge_rule(&rules, dict_key(rule), rule);
 	}

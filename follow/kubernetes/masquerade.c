@@ -245,8 +245,8 @@ static void write_frontends(struct translation *t, const struct frontends *all)
 	}
 	kube_warn_of_wide_denial(t, all);
 	if (all->oversized)
-		kube_warn(t,
-			  "its EndpointSlices are too large: delete some, and change the others");
+		kube_report_bad_rules(
+			t, "its EndpointSlices are too large: delete some, and change the others");
 	if (t->work_left < 0 || all->oversized)
 		t->bytes_left = -1;
 	if (t->bytes_left < 0 || dict_size(&t->draft.rules) > 0)

@@ -91,13 +91,15 @@ RECORD_DECLARE(kube_host_port, KUBE_HOST_PORT_FIELDS);
 	  READ_BY(pod_host_ports))
 RECORD_DECLARE(kube_pod, KUBE_POD_FIELDS);
 
-#define KUBE_VM_NIC_FIELDS(F)                                                              \
-	F(string, id, VIEWER, "the id of its vport", BUILT)                                \
-	F(string_list, interfaces, VIEWER, "the names that it may have in a pod", BUILT)   \
-	F(string_list, macs, VIEWER, "the guest's, if the network can see them", BUILT)    \
-	F(optional_string, network, VIEWER, "NULL: the pod network", BUILT)                \
-	F(boolean, behind_nat, VIEWER, "the network sees only the pod's addresses", BUILT) \
-	F(string_list, ips, VIEWER, "those in the VM's status", BUILT)                     \
+#define KUBE_VM_NIC_FIELDS(F)                                                                \
+	F(string, id, VIEWER, "the id of its vport", BUILT)                                  \
+	F(string_list, interfaces, VIEWER, "the names that it may have in a pod", BUILT)     \
+	F(string_list, macs, VIEWER, "the guest's, if the network can see them", BUILT)      \
+	F(optional_string, network, VIEWER, "NULL: the pod network", BUILT)                  \
+	F(boolean, behind_nat, VIEWER, "the network sees only the pod's addresses", BUILT)   \
+	F(string_list, ips, VIEWER, "those in the VM's status", BUILT)                       \
+	F(optional_string, unfiltered, VIEWER, "its name, if no CNI plugin makes it", BUILT, \
+	  .omit_empty = true)                                                                \
 	F(boolean, bridged, VIEWER, "only the guest uses the pod's interface", BUILT)
 RECORD_DECLARE(kube_vm_nic, KUBE_VM_NIC_FIELDS);
 
@@ -187,7 +189,8 @@ enum kube_tier {
 	KUBE_ADMIN,
 	KUBE_NAMESPACES,
 	KUBE_BASELINE,
-	KUBE_DEFAULT
+	KUBE_DEFAULT,
+	KUBE_RESOLVERS /* no packet reaches it */
 };
 
 enum kube_direction { KUBE_INGRESS, KUBE_EGRESS };
@@ -200,6 +203,10 @@ ENUM_DECLARE(kube_action);
 #define KUBE_PEER_FIELDS(F)                                                                        \
 	F(optional_kube_requirement_list, pods, VIEWER, "selects pods", BUILT, .omit_empty = true) \
 	F(optional_kube_requirement_list, namespaces, VIEWER, "selects their namespaces", BUILT,   \
+	  .omit_empty = true)                                                                      \
+	F(string_list, compared, VIEWER,                                                           \
+	  "keys of tags that its namespace shares with the subject's", BUILT, .omit_empty = true)  \
+	F(boolean, differs, VIEWER, "instead, one of these must differ", BUILT,                    \
 	  .omit_empty = true)                                                                      \
 	F(optional_string, only, VIEWER, "the one namespace that can match", BUILT,                \
 	  .omit_empty = true)                                                                      \

@@ -5,9 +5,13 @@
 #include "follow/kubernetes/steps.h"
 
 static const char *const tier_names[] = {
-	[KUBE_NODE] = "k8s-node",	  [KUBE_SERVICES] = "k8s-services",
-	[KUBE_ADMIN] = "k8s-admin",	  [KUBE_NAMESPACES] = "k8s-namespaces",
-	[KUBE_BASELINE] = "k8s-baseline", [KUBE_DEFAULT] = "k8s-default",
+	[KUBE_NODE] = "k8s-node",
+	[KUBE_SERVICES] = "k8s-services",
+	[KUBE_ADMIN] = "k8s-admin",
+	[KUBE_NAMESPACES] = "k8s-namespaces",
+	[KUBE_BASELINE] = "k8s-baseline",
+	[KUBE_DEFAULT] = "k8s-default",
+	[KUBE_RESOLVERS] = FOLLOWED_RESOLVERS,
 };
 
 /* ---- Vports, by their tags ------------------------------------------------------------------- */
@@ -146,7 +150,8 @@ json_t *kube_rules_for_all(const char *name, enum kube_action action, json_t *vp
 
 json_t *kube_tier_policy(struct translation *t, enum kube_tier tier, json_t *groups, json_t *rules)
 {
-	const int order = tier == KUBE_DEFAULT ? FOLLOW_LAST : (int)tier;
+	const int order =
+		tier >= KUBE_DEFAULT ? FOLLOW_LAST + (int)(tier - KUBE_DEFAULT) : (int)tier;
 	json_t *policy =
 		json_pack("{s:o, s:[{s:s, s:i, s:o, s:o}]}", "groups", groups, "tiers", "name",
 			  tier_names[tier], "order", order, "applied_to",
@@ -240,7 +245,8 @@ void kube_finish_policy(struct translation *t, enum kube_tier tier, json_t *deni
 	struct draft *draft = &t->draft;
 
 	if (t->bytes_left < 0) {
-		kube_warn(t, "its rules are too many, so they are replaced by a denial");
+		kube_report_bad_rules(t,
+				      "its rules are too many, so they are replaced by a denial");
 		draft->object.policy = fallback;
 	} else if (dict_size(&draft->rules) > 0) {
 		draft->object.policy = kube_tier_policy(

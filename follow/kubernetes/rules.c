@@ -225,13 +225,8 @@ static void write_rules(struct translation *t, const struct kube_policy *policy,
 
 static void pass_on_warning(struct translation *t, const struct kube_policy *policy)
 {
-	struct follow_object *object = &t->draft.object;
-	const bool is_enforced = policy->networks.nr > 0;
-
 	if (policy->warning)
-		strings_add(&t->scratch, is_enforced ? &object->warnings : &object->errors,
-			    arena_printf(&t->scratch, "%s %s: %s", policy->kind, policy->title,
-					 policy->warning));
+		kube_report_bad_rules(t, "%s %s: %s", policy->kind, policy->title, policy->warning);
 }
 
 static int by_precedence(const void *left, const void *right)
@@ -253,26 +248,51 @@ static void list_policies(struct translation *t, struct kube_policy_list *list,
 		*list_push(&t->scratch, list) = *policy;
 }
 
-static void index_by_title(struct kube_policy_dict *index, const struct kube_policy_dict *policies)
+static void index_by_title(struct translation *t, struct kube_policy_dict *index,
+			   const struct kube_policy_dict *policies)
 {
 	dict_for_each (policy, policies)
-		dict_put_counted(index, policy->title, policy);
+		kube_index_plain_policies(t, index, policy);
 }
 
-void kube_sort_cluster_policies(struct translation *t)
+/* Schedules the policies that `other` lacks or has in another form. Returns whether there is any. */
+static bool schedule_differences(struct translation *t, const struct kube_policy_dict *policies,
+				 const struct kube_policy_dict *other)
+{
+	bool differs = false;
+
+	dict_for_each (policy, policies) {
+		const struct kube_policy *namesake = dict_get(other, policy->title);
+
+		if (namesake == policy || (namesake && record_equal(kube_policy, policy, namesake)))
+			continue;
+		kube_schedule(t, PHASE_CLUSTER, policy->title);
+		differs = true;
+	}
+	return differs;
+}
+
+bool kube_sort_cluster_policies(struct translation *t)
 {
 	_cleanup_dict_ struct kube_policy_dict stored = {};
 	struct kube_policy_list sorted = {};
+	bool has_new, has_former;
 
-	index_by_title(&stored, kube_cluster_policies(t->store, ""));
-	index_by_title(&stored, kube_admin_policies(t->store, ""));
-	index_by_title(&stored, kube_baseline_policies(t->store, ""));
+	t->compares_namespaces = false;
+	index_by_title(t, &stored, kube_cluster_policies(t->store, ""));
+	index_by_title(t, &stored, kube_admin_policies(t->store, ""));
+	index_by_title(t, &stored, kube_baseline_policies(t->store, ""));
+	has_new = schedule_differences(t, &stored, &t->cluster_policies);
+	has_former = schedule_differences(t, &t->cluster_policies, &stored);
+	if (!has_new && !has_former)
+		return false;
 	list_policies(t, &sorted, &stored);
 	list_sort(&sorted, by_precedence);
 	dict_clear(&t->cluster_policies);
 	list_for_each (policy, &sorted)
 		dict_put_counted(&t->cluster_policies, policy->title,
 				 dict_get(&stored, policy->title));
+	return true;
 }
 
 void kube_write_namespace(struct translation *t, const char *name)

@@ -64,7 +64,7 @@ void kube_put(struct translation *t, const char *kind, const char *name,
 void kube_put_draft(struct translation *t, const char *kind, const char *name)
 {
 	const struct follow_object *object = &t->draft.object;
-	const bool has_texts = object->warnings.nr || object->errors.nr;
+	const bool has_texts = object->warnings.nr || object->errors.nr || object->bad_rules.nr;
 
 	if (!object->policy && !object->vports.nr && !object->members.nr && !has_texts)
 		object = NULL;
@@ -72,16 +72,6 @@ void kube_put_draft(struct translation *t, const char *kind, const char *name)
 	dict_clear(&t->draft.groups);
 	dict_clear(&t->draft.rules);
 	t->draft.object = (struct follow_object){};
-}
-
-void kube_warn(struct translation *t, const char *format, ...)
-{
-	va_list arguments;
-
-	va_start(arguments, format);
-	strings_add(&t->scratch, &t->draft.object.warnings,
-		    arena_vprintf(&t->scratch, format, arguments));
-	va_end(arguments);
 }
 
 struct string_list *kube_add_members(struct translation *t, const char *group)

@@ -37,8 +37,9 @@ enum kube_phase {
 	PHASE_CLASSES,
 	/* per "OWNER/NAMESPACE": the owner's egress verdicts for the namespace's Services */
 	PHASE_PAIR,
-	PHASE_CALLS, /* per owner: the combined egress rules for all Services */
-	PHASE_NODE,  /* the objects that every node has */
+	PHASE_CALLS,	 /* per owner: the combined egress rules for all Services */
+	PHASE_NODE,	 /* the objects that every node has */
+	PHASE_RESOLVERS, /* the rule that trusts the cluster's DNS */
 	KUBE_PHASES
 };
 
@@ -135,6 +136,7 @@ struct translation {
 	 * namespaces. */
 	struct string_sets searches_in;
 	struct kube_policy_dict cluster_policies; /* in the order of their precedence */
+	bool compares_namespaces;		  /* so they depend on the namespaces' labels */
 	/* By ClusterNetworkPolicy: the name under which its rules were passed to the core. */
 	DICT_OF(char) cluster_objects;
 
@@ -171,8 +173,13 @@ void kube_put(struct translation *t, const char *kind, const char *name,
 	      const struct follow_object *object);
 /* Passes the draft to the follower's core, and clears it. An empty draft deletes the object. */
 void kube_put_draft(struct translation *t, const char *kind, const char *name);
-void kube_warn(struct translation *t, const char *format, ...)
-	__attribute__((format(printf, 2, 3)));
+/* These add a text to the draft's `warnings`, or to its `bad_rules`. */
+#define kube_warn(t, ...)                                       \
+	strings_add(&(t)->scratch, &(t)->draft.object.warnings, \
+		    arena_printf(&(t)->scratch, __VA_ARGS__))
+#define kube_report_bad_rules(t, ...)                            \
+	strings_add(&(t)->scratch, &(t)->draft.object.bad_rules, \
+		    arena_printf(&(t)->scratch, __VA_ARGS__))
 /* Adds an empty list of a group's dynamic members to the step's output, and returns it for filling.
  * The pointer is valid until the next call. */
 struct string_list *kube_add_members(struct translation *t, const char *group);
@@ -327,7 +334,13 @@ static inline bool kube_filter_takes(enum kube_rule_filter filter, const struct 
 	return true;
 }
 
-void kube_sort_cluster_policies(struct translation *t);
+/* Rebuilds `cluster_policies`, and schedules those that have changed. Returns whether any has. */
+bool kube_sort_cluster_policies(struct translation *t);
+/* Adds a cluster-wide policy by its title, or else its variants: see same_labels.c. */
+void kube_index_plain_policies(struct translation *t, struct kube_policy_dict *index,
+			       const struct kube_policy *policy);
+/* Takes note that the namespace's Services have changed, which may be the cluster's DNS. */
+void kube_note_resolvers(struct translation *t, const char *namespace);
 /* Assigns a local pod to the class of pods with the same egress rules. A NULL pod is removed. */
 void kube_classify(struct translation *t, const char *key, const struct kube_pod *pod);
 
@@ -346,5 +359,6 @@ void kube_find_classes(struct translation *t, const char *owner);
 void kube_judge_pair(struct translation *t, const char *name);
 void kube_write_calls(struct translation *t, const char *owner);
 void kube_write_node(struct translation *t, const char *name);
+void kube_write_resolvers(struct translation *t, const char *name);
 
 #endif

@@ -17,17 +17,15 @@ static void (*const phases[KUBE_PHASES])(struct translation *t, const char *name
 	[PHASE_PAIR] = kube_judge_pair,
 	[PHASE_CALLS] = kube_write_calls,
 	[PHASE_NODE] = kube_write_node,
+	[PHASE_RESOLVERS] = kube_write_resolvers,
 };
 
-static void note_cluster_policies(struct translation *t, const char *title_prefix,
-				  const struct string_set *names)
+static void note_cluster_policies(struct translation *t)
 {
-	kube_sort_cluster_policies(t);
+	if (!kube_sort_cluster_policies(t))
+		return;
 	t->policies_changed = true;
 	kube_invalidate(t, TOPIC_CLUSTER_POLICIES, "");
-	dict_for_each_key (name, names)
-		kube_schedule(t, PHASE_CLUSTER,
-			      arena_printf(&t->scratch, "%s%s", title_prefix, name));
 }
 
 /* Schedules the steps for these changed objects, and adds the affected pods to `keys`, as
@@ -44,6 +42,8 @@ static void note_changes(struct translation *t, enum kube_kind kind, const char 
 		dict_for_each_key (name, names)
 			dict_for_each (pod, kube_pods(t->store, name))
 				string_set_add(keys, pod->key);
+		if (t->compares_namespaces)
+			note_cluster_policies(t);
 		break;
 	case KUBE_KIND_VM:
 		dict_for_each_key (name, names)
@@ -65,15 +65,12 @@ static void note_changes(struct translation *t, enum kube_kind kind, const char 
 	case KUBE_KIND_SERVICE:
 	case KUBE_KIND_SLICE:
 		kube_schedule(t, PHASE_FRONTENDS, namespace);
+		kube_note_resolvers(t, namespace);
 		break;
 	case KUBE_KIND_CLUSTER_POLICY:
-		note_cluster_policies(t, "", names);
-		break;
 	case KUBE_KIND_ADMIN_POLICY:
-		note_cluster_policies(t, KUBE_ADMIN_PREFIX, names);
-		break;
 	case KUBE_KIND_BASELINE_POLICY:
-		note_cluster_policies(t, KUBE_BASELINE_PREFIX, names);
+		note_cluster_policies(t);
 		break;
 	case KUBE_KIND_NETWORK_POLICY:
 	case KUBE_KIND_MULTI_POLICY:
@@ -115,6 +112,7 @@ struct translation *kube_translation_new(struct kube_store *store, const char *n
 	t->store = store;
 	t->node = node;
 	kube_schedule(t, PHASE_NODE, node);
+	kube_schedule(t, PHASE_RESOLVERS, "");
 	return t;
 }
 

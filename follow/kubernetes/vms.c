@@ -246,5 +246,13 @@ void kube_write_vm(struct translation *t, const char *namespace, const char *nam
 	if (vm && streq(vm->source_node, t->node) && !vm->failed)
 		list_for_each (nic, &vm->nics)
 			strings_add(&t->scratch, &object.departed, nic->id);
-	kube_put(t, "VM", key, object.departed.nr > 0 ? &object : NULL);
+	if (vm && streq(vm->node, t->node))
+		list_for_each (nic, &vm->nics)
+			if (nic->unfiltered)
+				strings_add(&t->scratch, &object.errors,
+					    arena_printf(&t->scratch,
+							 "its NIC %.64s is not filtered: dfw knows "
+							 "only the networks `pod` and `multus`",
+							 nic->unfiltered));
+	kube_put(t, "VM", key, object.departed.nr > 0 || object.errors.nr > 0 ? &object : NULL);
 }

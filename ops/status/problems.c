@@ -264,7 +264,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 			    "it is in monitor mode, and drops nothing");
 	list_for_each (one, &status->without_resolver)
 		add_problem(about(at, *one), PROBLEM_NO_RESOLVER,
-			    "its denials by host name stop nothing: no rule names its resolver");
+			    "its rules by host name match nothing: no rule names its resolver");
 	list_for_each (one, &dfwd->blocked_hosts)
 		add_problem(at, PROBLEM_HOST_BLOCKED, "host %s at %s is blocked by `block %s`",
 			    one->name, one->address, one->block);

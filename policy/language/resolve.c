@@ -582,10 +582,13 @@ static void add_quic_rule(struct resolver *resolver, struct rule *rule)
 /* Whether the rule makes its destinations trusted DNS resolvers. A resolver decides which addresses
  * the `fqdn` rules cover, so only an operator may name one, and only on purpose: the rule must name
  * both the DNS service and the servers. Tiers with `applied-to` and those from dfw-follow do not
- * count, since tenants may write them. */
+ * count, since tenants may write them. The exception is the follower's own tier for the cluster's
+ * DNS. */
 static bool names_resolver(const struct rule *rule)
 {
-	const bool by_operator = !rule->tier->applied_to.nr && !file_is_followed(rule->place.file);
+	const bool by_operator = file_is_followed(rule->place.file)
+					 ? streq(rule->tier->name, FOLLOWED_RESOLVERS)
+					 : !rule->tier->applied_to.nr;
 	const bool allows_dns = rule->action == DFW_ACTION_ALLOW && rule->direction != RULE_IN &&
 				rule->traffic && rule->traffic->names_dns;
 	bool has_destination = false;

@@ -306,7 +306,8 @@ static struct string_list read_result(void)
 	dict_for_each (object, &follow.objects)
 		add_object(&lines, dict_key(object), object);
 	list_for_each (warning, &warnings)
-		ADD(&lines, "warning: %s: %s", warning->object, warning->text);
+		ADD(&lines, "%s: %s: %s", warning->is_error ? "error" : "warning", warning->object,
+		    warning->text);
 	if (access("/var/lib/dfw/t/rate-limits", F_OK) == 0)
 		ADD(&lines, "%s", "dfwd knows of rate limits");
 	list_sort(&lines, by_text);

@@ -230,20 +230,48 @@ static json_t *numbered(const char *head, const char *tail, int nr)
 /* It allows all calls to the namespace's pods, again and again. */
 static void add_long_policy(const char *namespace, int nr_rules)
 {
-	_cleanup_json_ json_t *rules = numbered("{'n': ", "}", nr_rules);
+	_cleanup_json_ json_t *rules = numbered("{'n", "': null}", nr_rules);
 
 	add("{'kind': 'NetworkPolicy', 'metadata': {'namespace': '%s', 'name': 'long'}, 'spec':"
 	    "{'ingress': [%s]}}",
 	    namespace, json_string_value(rules));
 }
 
-static bool warns(const char *words)
+static bool has_text_in(const char *list, const char *words)
 {
 	EACH_MEMBER (object, objects())
-		EACH_ELEMENT (warning, json_object_get(object, "warnings"))
-			if (strstr(json_string_value(warning), words))
+		EACH_ELEMENT (text, json_object_get(object, list))
+			if (strstr(json_string_value(text), words))
 				return true;
 	return false;
+}
+
+static bool fails_status(const char *words)
+{
+	return has_text_in("bad_rules", words);
+}
+
+static bool warns(const char *words)
+{
+	return has_text_in("warnings", words) || fails_status(words);
+}
+
+/* Replaces the AdminNetworkPolicy "old" by one with this rule for calls to all pods. */
+static void set_admin_rule(const char *action, const char *peer, const char *more)
+{
+	add("{'kind': 'AdminNetworkPolicy', 'metadata': {'name': 'old'}, 'spec': {'priority': 0,"
+	    "'subject': " EVERYBODY ", 'ingress': [{'action': '%s', 'from': [%s]%s}]}}",
+	    action, peer, more);
+}
+
+/* Whether a rule makes the address a trusted resolver. */
+static bool trusts(const char *address)
+{
+	_cleanup_free_ char *text = json_dumps(JSON_AT(objects(), "cluster DNS"), 0);
+
+	if (!text || !strstr(text, address))
+		return false;
+	return CHECK(strstr(text, FOLLOWED_RESOLVERS));
 }
 
 static bool names_accept_private_addresses(const char *annotations)
@@ -394,13 +422,44 @@ static void test_cluster_policies(void)
 		add("{%s, 'gone': true}", head);
 		CHECK(passes(FAR, GUEST, 81));
 	}
-	TEST("a peer of an early AdminNetworkPolicy, such as sameLabels, allows nothing")
+	TEST("an early AdminNetworkPolicy denies only its namespaces and its ports")
 	{
-		add("{'kind': 'AdminNetworkPolicy', 'metadata': {'name': 'old'}, 'spec': "
-		    "{'priority': 0,"
-		    "'subject': " EVERYBODY ", 'ingress': [{'action': 'Allow', 'from': "
-		    "[{'namespaces': {'sameLabels': ['team']}}]}]}}");
-		CHECK(!passes(GUEST, DB, 6) && warns("AdminNetworkPolicy anp/old"));
+		begin_cluster();
+		set_admin_rule(
+			"Deny",
+			"{'namespaces': {'namespaceSelector': {'matchLabels': {'team': 'y'}}}}",
+			", 'ports': [{'portNumber': {'protocol': 'TCP', 'port': 23}}]");
+		CHECK(!passes(GUEST, DB, 23));
+		CHECK(passes(GUEST, DB, 24) && passes(WEB, DB, 23));
+		CHECK(!warns(""));
+	}
+	TEST("sameLabels and notSameLabels compare with each subject's namespace")
+	{
+		set_admin_rule("Deny", "{'namespaces': {'notSameLabels': ['team']}}", "");
+		CHECK(!passes(GUEST, DB, 1) && !passes(FAR, GUEST, 1));
+		CHECK(passes(FAR, DB, 1) && passes(FAR_DB, GUEST, 1));
+		set_admin_rule(
+			"Deny",
+			"{'pods': {'namespaces': {'sameLabels': ['team']}, 'podSelector': " APP(
+				"db") "}}",
+			"");
+		CHECK(!passes(DB, WEB, 1) && !passes(FAR_DB, GUEST, 1));
+		CHECK(passes(FAR_DB, WEB, 1) && passes(FAR, WEB, 1));
+		add("{'kind': 'Namespace', 'metadata': {'name': 'y', 'labels': {'team': 'x'}}}");
+		CHECK(!passes(FAR_DB, WEB, 1));
+		CHECK(!warns(""));
+	}
+	TEST("the first ClusterNetworkPolicy has ports, and its Accept opens only these")
+	{
+		begin_cluster();
+		add_cluster_policy("Admin", 1,
+				   "'ingress': [{'action': 'Accept', 'from': [" EVERYBODY
+				   "], 'ports':"
+				   "[{'portNumber': {'protocol': 'TCP', 'port': 80}}]}]");
+		add_policy("x", "'podSelector': {}");
+		CHECK(passes(GUEST, DB, 80));
+		CHECK(!passes(GUEST, DB, 81));
+		CHECK(!warns(""));
 	}
 	TEST("networks match pods too, and nodes are selected by their labels")
 	{
@@ -422,15 +481,32 @@ static void test_cluster_policies(void)
 		CHECK(!names_accept_private_addresses("'dfw/private-addresses': 'false'"));
 		CHECK(names_accept_private_addresses("'dfw/private-addresses': 'true'"));
 	}
-	TEST("a peer of an unknown kind makes an Accept void, and a Pass deny all")
+	TEST("domainNames trust the cluster's DNS, and no tenant's")
+	{
+		static const char service[] =
+			"{'kind': 'Service', 'metadata': {'namespace': '%s', 'name': "
+			"'dns'}, 'spec': {'clusterIPs': ['%s'], 'ports': [{'port': 53,"
+			"'protocol': 'UDP'}]}}";
+
+		add(service, "y", "10.96.0.11");
+		CHECK(!trusts("10.96.0.11"));
+		add(service, "kube-system", "10.96.0.10");
+		CHECK(trusts("10.96.0.10"));
+		CHECK(!trusts("10.96.0.11"));
+		add("{'kind': 'ClusterNetworkPolicy', 'metadata': {'name': 'c'}, 'gone': true}");
+		CHECK(!trusts("10.96.0.10"));
+	}
+	TEST("a peer of an unknown kind makes an Accept void, and a Pass deny its ports to all")
 	{
 		begin_cluster();
 		add_cluster_policy("Admin", 1,
 				   "'egress': [{'action': 'Accept', 'to': [{}, " EVERYBODY
 				   "]}, {'action': 'Pass',"
 				   "'to': [{}], 'protocols': [{'udp': {}}]}]");
-		CHECK(!passes(WEB, GUEST, 1) && !passes(WEB, OUTSIDE, 1) && passes(GUEST, WEB, 1));
-		CHECK(warns("spec.egress[0] is not valid"));
+		CHECK(!passes_as(IPPROTO_UDP, WEB, GUEST, 1));
+		CHECK(!passes_as(IPPROTO_UDP, WEB, OUTSIDE, 1));
+		CHECK(passes(WEB, GUEST, 1) && passes_as(IPPROTO_UDP, GUEST, WEB, 1));
+		CHECK(fails_status("spec.egress[0] is not valid"));
 	}
 }
 
@@ -751,6 +827,19 @@ static void test_secondary_networks(void)
 			CHECK(passes("172.16.0.9", "172.16.0.2", 1));
 		}
 	}
+	TEST("a VM's NIC that comes by a resource claim is reported as not filtered")
+	{
+		static const char vm[] =
+			"{'kind': 'VirtualMachineInstance', 'metadata': {'namespace':"
+			"'x', 'name': 'vm'}, 'spec': {'networks': [{'name': 'a', "
+			"'%s': {}}]}, 'status': {'nodeName': 'here'}}";
+
+		begin_cluster();
+		add(vm, "pod");
+		CHECK(!has_text_in("errors", "NIC a"));
+		add(vm, "resourceClaim");
+		CHECK(has_text_in("errors", "its NIC a is not filtered"));
+	}
 	TEST("a VM has its own MAC in the pod network, unless its pod masquerades it")
 	{
 		for (int bridged = 0; bridged < 2; bridged++) {
@@ -884,7 +973,7 @@ static void test_hostile_tenants(void)
 				   "[{'networks': ['fd00::/16']}]}]");
 		add_service("'externalIPs': ['" OUTSIDE "'],", "'" FAR_DB "'");
 		add_wide_service(4000, 1);
-		CHECK(warns("replaced by a denial") && !passes(WEB, SERVICE, 8080));
+		CHECK(fails_status("replaced by a denial") && !passes(WEB, SERVICE, 8080));
 		CHECK(!passes(WEB, NODE, 30080) && !passes(WEB, "10.9.0.1", 30080));
 		CHECK(!passes(WEB, OUTSIDE, 8080));
 		CHECK(passes(WEB, OUTSIDE, 80) && passes(WEB, NODE, 80));
@@ -1140,6 +1229,7 @@ static void add_any_change(void)
 			gone, name, ONE_OF("Admin", "Baseline"), roll(3), namespace, gress,
 			ONE_OF("Accept", "Deny", "Pass"), side,
 			ONE_OF(EVERYBODY, "{'pods': {'podSelector': " APP("db") "}}",
+			       "{'namespaces': {'notSameLabels': ['team']}}",
 			       "{'nodes': " APP("db") "}"),
 			ONE_OF("", ", 'protocols': [{'destinationNamedPort': 'web'}]"));
 	default:
@@ -1530,6 +1620,10 @@ static const struct part namespaced_parts[] = {
 	{INVALID, true, "{'port': 65618}"},
 	{INVALID, true, "{'port': -65454}"},
 	{INVALID, true, "82"},
+	{INVALID, true, "{'port': 82, 'sourcePort': 1}"},
+	{INVALID, false, "{'namespaceSelector': {}, 'serviceAccount': 'a'}"},
+	{INVALID, false, "{'ipBlock': {'cidr': '10.0.0.0/8', 'later': 1}}"},
+	{INVALID, false, "{'namespaceSelector': {}}], 'later': [1"},
 };
 
 static const struct part cluster_parts[] = {
@@ -1549,6 +1643,16 @@ static const struct part cluster_parts[] = {
 	{INVALID, true, TCP_PORT("'range': {'end': 82}")},
 	{INVALID, true, "{'tcp': {}, 'udp': {}}"},
 	{INVALID, true, "{'tcp': 1}"},
+	{INVALID, true, "{'tcp': {'destinationPort': {'number': 82}, 'flags': 'SYN'}}"},
+	{INVALID, true, TCP_PORT("'number': 82, 'later': 1")},
+	{INVALID, true, "{'tcp': {}}], 'later': [1"},
+	{MATCHES, false, "{'namespaces': {'namespaceSelector': {}}}"},
+	{MATCHES, false, "{'pods': {'namespaces': {'namespaceSelector': {}}, 'podSelector': {}}}"},
+	{MATCHES, false, "{'namespaces': {'notSameLabels': ['team']}}"},
+	{MISSES, false, "{'namespaces': {'sameLabels': ['team']}}"},
+	{MISSES, false, "{'namespaces': {'sameLabels': []}}"},
+	{INVALID, false, "{'namespaces': {'sameLabels': ['a b']}}"},
+	{INVALID, false, "{'pods': {'namespaces': {'related': 'Self'}, 'podSelector': {}}}"},
 };
 
 static void check_namespaced_part(const struct part *part)
@@ -1560,7 +1664,7 @@ static void check_namespaced_part(const struct part *part)
 		 part->text);
 	add_policy("x", spec);
 	if (!CHECK(passes(WEB, FAR_DB, 82) == (part->meaning == MATCHES) &&
-		   warns("is not valid") == (part->meaning == INVALID)))
+		   fails_status("is not valid") == (part->meaning == INVALID)))
 		printf("# %s\n", spec);
 }
 
@@ -1583,7 +1687,7 @@ static void check_cluster_part(const struct part *part, const char *action, bool
 	if (accepts)
 		add_policy("x", "'policyTypes': ['Egress']");
 	if (!CHECK(passes(WEB, FAR_DB, 82) == wanted &&
-		   warns("is not valid") == (part->meaning == INVALID || !tier_is_valid)))
+		   fails_status("is not valid") == (part->meaning == INVALID || !tier_is_valid)))
 		printf("# %s\n", rules);
 }
 
