@@ -314,6 +314,7 @@ struct firewall {
 	LIST_OF(struct diagnostic) diagnostics;
 	struct hash_table diagnostics_by_text;
 	struct hash_table diagnosed_places;
+	struct hash_table bad_denials; /* the places of those that cannot be read as written */
 	struct import_matches samples; /* the matches from which --verify derives test packets */
 	json_t *nsx;		       /* the objects of NSX, by kind */
 	struct nsx_export *nsx_export; /* the links among them, once they are made */

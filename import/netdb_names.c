@@ -30,13 +30,11 @@ static void code_netdb_answer(struct codec *codec, void *data)
 	codec_plain(codec, entry->value);
 }
 
-static int find_port(const char *name, bool by_alias)
+static int find_port(const char *name)
 {
 	const struct servent *service = getservbyname(name, NULL);
 
-	if (service && (by_alias || streq(service->s_name, name)))
-		return ntohs((uint16_t)service->s_port);
-	return -1;
+	return service ? ntohs((uint16_t)service->s_port) : -1;
 }
 
 int netdb_lookup(enum netdb_query query, const char *name)
@@ -50,8 +48,8 @@ int netdb_lookup(enum netdb_query query, const char *name)
 		sandbox_ask(code_netdb_question, code_netdb_answer, &entry, NULL);
 		return entry.value;
 	}
-	if (query == NETDB_PORT || query == NETDB_OFFICIAL_PORT)
-		return find_port(name, query == NETDB_PORT);
+	if (query == NETDB_PORT)
+		return find_port(name);
 	if (query == NETDB_PROTOCOL)
 		protocol = getprotobyname(name);
 	else

@@ -9,7 +9,6 @@
 
 enum netdb_query {
 	NETDB_PORT,	       /* by a service's name or alias */
-	NETDB_OFFICIAL_PORT,   /* by its name only */
 	NETDB_PROTOCOL,	       /* by name or alias */
 	NETDB_PROTOCOL_NUMBER, /* by its decimal number */
 };

@@ -774,6 +774,17 @@ static const char *helper_type(struct nft_reader *reader, const json_t *name)
 					short_text(reader, name)));
 }
 
+/* Returns a field that changes a comparison in an unknown way, or NULL. */
+static const char *unknown_match_field(const json_t *match)
+{
+	const json_t *left = without_mask(json_object_get(match, "left"));
+	const char *key = unknown_key(match, "op left right");
+
+	key = string_or(key, unknown_key(json_object_get(left, "meta"), "key"));
+	key = string_or(key, unknown_key(json_object_get(left, "ct"), "key dir family"));
+	return string_or(key, unknown_key(json_object_get(left, "fib"), "result flags"));
+}
+
 /* Whether a match is `ct helper "NAME"`. */
 static bool matches_helper(const json_t *match)
 {
@@ -835,6 +846,8 @@ static void take_statement(struct nft_reader *reader, const json_t *statement)
 		/* `reject with tcp reset` matches only TCP, and an ICMP reject only its own
 		 * family. */
 		apply_header(reader, header_for_reject(answer));
+	} else if (is(name, "match") && unknown_match_field(value)) {
+		rule_unsupported(reader->firewall, rule, short_text(reader, statement));
 	} else if (is(name, "match") && matches_helper(value)) {
 		rule_related(reader->firewall, rule, json_text(value, "right"));
 	} else if (is(name, "match")) {
@@ -1151,6 +1164,20 @@ static bool belongs_to_dfw(const json_t *object)
 	       strncmp(table, "dfw.", strlen("dfw.")) == 0;
 }
 
+/* A later nft may have fields that narrow a rule, a chain or a set. */
+static void diagnose_unknown_field(struct nft_reader *reader, const char *kind,
+				   const json_t *object)
+{
+	const char *key = unknown_key(object, "family table name handle comment flags chain expr "
+					      "index type hook prio dev policy elem map timeout "
+					      "gc-interval size count auto-merge stmt");
+
+	if (key && word_listed("table chain rule set map", kind))
+		diagnose(reader->firewall, RANK_WIDER, reader->file,
+			 "a %s has the unknown field %s, which may change what it matches", kind,
+			 key);
+}
+
 int read_nft_json(struct firewall *firewall, const char *file, const json_t *root, bool text)
 {
 	/* Rules are read last, since they refer to the other objects. */
@@ -1185,6 +1212,7 @@ int read_nft_json(struct firewall *firewall, const char *file, const json_t *roo
 			reader.table =
 				import_text(firewall, "%s %s", json_text_or(object, "family", "?"),
 					    json_text_or(object, "table", "?"));
+			diagnose_unknown_field(&reader, objects[kind].name, object);
 			objects[kind].read(&reader, object);
 		}
 	/* Warn of unknown kinds of objects. Counters, quotas and the like need no warning, since

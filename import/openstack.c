@@ -291,6 +291,22 @@ static const char *missing_field(struct openstack_reader *reader, const json_t *
 	return NULL;
 }
 
+/* Returns a column of the client's list that has a value, and that dfw does not know. */
+static const char *unknown_column(struct firewall *firewall, const json_t *json)
+{
+	static const char columns[] = ",ID,IP Protocol,Ethertype,IP Range,Port Range,Direction,"
+				      "Remote Security Group,Remote Address Group,Security Group,"
+				      "Description,Project,";
+	const char *title;
+	json_t *value;
+
+	json_object_foreach ((json_t *)json, title, value)
+		if (field(json, title, title) &&
+		    !strstr(columns, import_text(firewall, ",%s,", title)))
+			return title;
+	return nullptr;
+}
+
 static void read_openstack_rule(struct openstack_reader *reader, const json_t *json,
 				const char *group)
 {
@@ -311,6 +327,13 @@ static void read_openstack_rule(struct openstack_reader *reader, const json_t *j
 
 	if (json_object_get(json, "id"))
 		unknown = unknown_key(json, fields);
+	else
+		unknown = unknown_column(firewall, json);
+	/* Some clouds add rules that deny. Leaving one out lets the others allow its packets. */
+	if (field(json, "action", "Action") &&
+	    !word_listed("allow accept", rule_text_field(json, "action", "Action")))
+		diagnose(firewall, RANK_WIDER, string_or(id, reader->file),
+			 "left out, though it may drop: it has an action");
 	/* Rules that are listed inside their group always have all fields. */
 	if (!group)
 		missing = missing_field(reader, json);

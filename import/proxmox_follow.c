@@ -35,6 +35,35 @@ struct proxmox_nic read_proxmox_nic(struct firewall *firewall, const struct prox
 	return options;
 }
 
+/* Takes the peers of a built-in rule out of the denials that hold without one of their conditions.
+ * Otherwise a single unknown word could cut the node off from its cluster and its operators. */
+static void spare_peers(struct proxmox_reader *reader, const struct import_rule *implied, bool out)
+{
+	list_for_each (match, &implied->matches) {
+		for (size_t v6 = 0; v6 < 2; v6++) {
+			const enum match_field far_end = address_field(out, v6);
+
+			if (!match->fields[far_end])
+				continue;
+			list_for_each (denial, &reader->widened)
+				if (denial->out == out)
+					rule_field(reader->firewall, denial->rule, far_end,
+						   match->fields[far_end], true);
+		}
+	}
+}
+
+/* With iptables, the built-in rules for management and corosync come after the operator's. */
+static void read_last_implied_rules(struct proxmox_reader *reader, const char *implied)
+{
+	const size_t first[] = {reader->chains[0]->rules.nr, reader->chains[1]->rules.nr};
+
+	proxmox_read_implied_rules(reader, "implied", implied);
+	for (size_t out = 0; out < 2; out++)
+		for (size_t i = first[out]; i < reader->chains[out]->rules.nr; i++)
+			spare_peers(reader, reader->chains[out]->rules.items[i], out);
+}
+
 bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *files,
 		       const char *device, const char *implied)
 {
@@ -53,7 +82,7 @@ bool read_proxmox_node(struct firewall *firewall, const struct proxmox_files *fi
 	proxmox_read_section_rules(&reader, reader.machine, "rules");
 	proxmox_read_section_rules(&reader, reader.cluster, "rules");
 	if (!files->nftables)
-		proxmox_read_implied_rules(&reader, "implied", implied);
+		read_last_implied_rules(&reader, implied);
 	for (size_t out = 0; out < 2; out++)
 		proxmox_set_nic_policy(&reader, reader.cluster, out);
 	proxmox_drop_unresolvable(&reader);
@@ -85,7 +114,7 @@ bool read_proxmox_forward(struct firewall *firewall, const struct proxmox_files 
 	}
 	for (size_t i = 0; i < reader.chains[0]->rules.nr; i++)
 		drops |= reader.chains[0]->rules.items[i]->verdict == VERDICT_DROP;
-	return drops || !node || firewall->refusal;
+	return drops || !node || firewall->refusal || firewall->bad_denials.nr;
 }
 
 bool proxmox_uses_nftables(struct firewall *firewall, const char *text)

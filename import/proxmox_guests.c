@@ -376,6 +376,9 @@ void proxmox_account_lines(struct firewall *firewall, const struct file *file, b
 		if (line->used || (options && active && *file->machine &&
 				   proxmox_diagnose_guest_option(firewall, line)))
 			continue;
+		if (active && (options || !*line->section) && *line->text != '|' && !forwards &&
+		    *file->machine && proxmox_looks_like_denial(line))
+			proxmox_note_bad_denial(firewall, line);
 		if (active && forwards && !strstr(line->text, "ACCEPT"))
 			diagnose(firewall, RANK_WIDER, line->place,
 				 "left out: it drops packets that a node or a VNet forwards");

@@ -4,7 +4,10 @@
 
 /* What the readers of Proxmox VE's firewall call of each other. Proxmox VE ignores a rule that has
  * an error, so they must reject exactly the same rules. Its iptables and nftables backends differ
- * in what they accept. */
+ * in what they accept.
+ *
+ * A word that dfw does not know may be valid in a later release. An allowance with such a word is
+ * left out, and a denial holds without that condition. */
 
 #include <ctype.h>
 #include <errno.h>
@@ -62,7 +65,14 @@ struct proxmox_reader {
 	struct proxmox_files given;
 	size_t steps;
 	struct import_chain *chains[2];
+	LIST_OF(struct widened_denial {
+		struct import_rule *rule;
+		bool out;
+	})
+	widened;
+	const char *group_doubt; /* an unknown option of the line that includes the current group */
 	/* The current rule: */
+	bool out;
 	struct file *file;
 	struct line *line;
 	const char *options[RULE_OPTIONS];
@@ -97,6 +107,9 @@ const char *proxmox_without_alias(struct proxmox_reader *reader, const char *nam
 bool proxmox_enter_set(struct proxmox_reader *reader, struct file *file, const char *name,
 		       struct import_group *group);
 struct import_group *proxmox_find_set(struct proxmox_reader *reader, const char *name);
+bool proxmox_looks_like_denial(const struct line *line);
+/* Notes that the line is a denial, or may be one, which does not hold as it is written. */
+void proxmox_note_bad_denial(struct firewall *firewall, const struct line *line);
 void proxmox_take_traffic(struct proxmox_reader *reader, const char *protocol, const char *ports,
 			  const char *sources);
 /* Returns whether the file has the section. */

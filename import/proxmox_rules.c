@@ -99,7 +99,7 @@ static void enter_set_line(struct proxmox_reader *scope, struct line *line,
 	else
 		valid = is_proxmox_prefix(text) &&
 			hash_table_add_name(&scope->firewall->arena, seen, entry, line) == line;
-	if (!valid || strcmp(string_or(strchr(line->text, '/'), ""), "/0") == 0)
+	if (!valid || streq(strchr(text, '/'), "/0"))
 		diagnose(scope->firewall, RANK_NOTE, line->place,
 			 "has no effect: Proxmox VE ignores it, since a set cannot have %s", text);
 	else
@@ -179,19 +179,40 @@ struct import_group *proxmox_find_set(struct proxmox_reader *reader, const char 
 	return NULL;
 }
 
+bool proxmox_looks_like_denial(const struct line *line)
+{
+	return strcasestr(line->text, "DROP") || strcasestr(line->text, "REJECT");
+}
+
+void proxmox_note_bad_denial(struct firewall *firewall, const struct line *line)
+{
+	hash_table_add_name(&firewall->arena, &firewall->bad_denials, line->place, firewall);
+}
+
 static void ignore_rule(struct proxmox_reader *reader, const char *reason, const char *word)
 {
 	diagnose(reader->firewall, RANK_NOTE, reader->line->place,
 		 "has no effect: Proxmox VE ignores it, since %s%s", reason, word);
 	rule_never(reader->rule);
+	if (reader->rule->verdict != VERDICT_ACCEPT)
+		proxmox_note_bad_denial(reader->firewall, reader->line);
 }
 
-/* A later release of Proxmox VE may well know the word. */
-static void leave_out_rule(struct proxmox_reader *reader, const char *word)
+/* Proxmox VE may well know the word, and enforce the rule. */
+static void doubt_rule(struct proxmox_reader *reader, const char *kind, const char *word)
 {
-	diagnose(reader->firewall, RANK_NOTE, reader->line->place,
-		 "has no effect: %s is unknown to dfw", word);
-	rule_never(reader->rule);
+	struct firewall *firewall = reader->firewall;
+	const char *text = import_text(firewall, "%s%s, which is unknown to dfw", kind, word);
+
+	rule_unsupported(firewall, reader->rule, text);
+	if (reader->rule->verdict == VERDICT_ACCEPT)
+		return;
+	if (!firewall->lenient)
+		diagnose(firewall, RANK_BLOCKING, reader->line->place,
+			 "this denial holds without %s", text);
+	proxmox_note_bad_denial(firewall, reader->line);
+	*list_push(&firewall->arena, &reader->widened) =
+		(struct widened_denial){reader->rule, reader->out};
 }
 
 /* Whether an address is valid in a rule: it must have no dotted netmask, and with iptables no host
@@ -201,9 +222,10 @@ static bool is_rule_address(const struct proxmox_reader *reader, const char *tex
 	struct dfw_addr address;
 	uint32_t bits;
 
-	return !strchr(text, '/') ||
-	       (is_proxmox_prefix(text) &&
-		(reader->given.nftables || prefix_parse(text, &address, &bits) != -EDOM));
+	if (!strchr(text, '/'))
+		return true;
+	return proxmox_is_number(strchr(text, '/') + 1) &&
+	       (reader->given.nftables || prefix_parse(text, &address, &bits) != -EDOM);
 }
 
 /* A rule may leave out the last zeros of an address: "10/8" is 10.0.0.0/8. */
@@ -221,6 +243,20 @@ static const char *with_last_zeros(struct firewall *firewall, const char *word)
 	return word;
 }
 
+/* Whether the value names an alias or a set that the files would have to define. Without the SDN
+ * configuration, an unknown "+name" might still be one of its sets. */
+static bool is_surely_undefined(struct proxmox_reader *reader, const char *value)
+{
+	const char *name = value + strspn(value, "+");
+	const bool is_in_files = begins_with(name, "dc/") || begins_with(name, "guest/");
+
+	if (*value == '+')
+		return is_in_files ||
+		       (reader->sdn && (begins_with(name, "sdn/") || !strchr(name, '/')));
+	return proxmox_without_alias(reader, value) == value && !isdigit((unsigned char)*value) &&
+	       !strpbrk(local_name(value), ".:,") && (is_in_files || !strpbrk(value, "/"));
+}
+
 static void take_side(struct proxmox_reader *reader, const char *value, bool destination)
 {
 	struct firewall *firewall = reader->firewall;
@@ -235,18 +271,12 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		rule_group(firewall, reader->rule, destination, group, false);
 		return;
 	}
-	/* Ignore the rule if the alias or set is certainly undefined. Without the SDN
-	 * configuration, an unknown "+name" might still be one of its sets. */
-	if ((*value == '+' && reader->sdn) || strncmp(value, "+dc/", 4) == 0 ||
-	    strncmp(value, "+guest/", 7) == 0 ||
-	    (proxmox_without_alias(reader, value) == value && !strpbrk(value, "+.:,") &&
-	     !isdigit((unsigned char)*value))) {
+	if (is_surely_undefined(reader, value)) {
 		ignore_rule(reader, "there is no ", value);
 		return;
 	}
 	if (*value == '+') {
-		rule_unsupported(firewall, reader->rule,
-				 import_text(firewall, "the addresses %s", value));
+		doubt_rule(reader, "the set ", value);
 		return;
 	}
 	/* A comma-separated list cannot contain aliases, nor ranges with the iptables backend. */
@@ -254,10 +284,12 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 		word = with_last_zeros(firewall, word);
 		if ((strchr(value, ',') && strchr(value, '-') && !reader->given.nftables) ||
 		    (strpbrk(word, ".:") && !is_rule_address(reader, word)) ||
-		    !addresses_add(&firewall->arena, sets,
-				   strchr(value, ',') ? word
-						      : proxmox_without_alias(reader, word))) {
+		    (strchr(value, ',') && !strpbrk(word, ".:"))) {
 			ignore_rule(reader, "these are no addresses: ", value);
+			return;
+		}
+		if (!addresses_add(&firewall->arena, sets, proxmox_without_alias(reader, word))) {
+			doubt_rule(reader, "the address ", word);
 			return;
 		}
 	}
@@ -270,14 +302,17 @@ static void take_side(struct proxmox_reader *reader, const char *value, bool des
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-/* Proxmox VE accepts names from /etc/services, but neither their aliases nor names in a range. */
-static bool is_proxmox_port(char *item)
+/* Whether no release can take the item of a list of ports. With iptables, a range has no names. */
+static bool is_surely_no_port(const struct proxmox_reader *reader, char *item)
 {
-	const char *first = strsep(&item, ":");
+	const char *first = strsep(&item, ":"), *last = string_or(item, first);
 
-	if (proxmox_is_number(first))
-		return !item || proxmox_is_number(item);
-	return !item && netdb_lookup(NETDB_OFFICIAL_PORT, first) >= 0;
+	if (!*first || !*last)
+		return true;
+	if (!proxmox_is_number(first) || !proxmox_is_number(last))
+		return item && !reader->given.nftables;
+	return strtoul(first, nullptr, 10) > strtoul(last, nullptr, 10) ||
+	       strtoul(last, nullptr, 10) > UINT16_MAX;
 }
 
 static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field field,
@@ -285,20 +320,23 @@ static void take_proxmox_ports(struct proxmox_reader *reader, enum match_field f
 {
 	const struct ranges *set = ports_parse(&reader->firewall->arena, text);
 	char *rest = arena_strdup(&reader->firewall->arena, text), *item;
+	bool is_valid = true;
 	size_t numbers = 0;
 
-	while (set && (item = strsep(&rest, ","))) {
+	while ((item = strsep(&rest, ","))) {
 		numbers += strchr(item, ':') ? 2 : 1;
-		if (!is_proxmox_port(item))
-			set = NULL;
+		if (is_surely_no_port(reader, item))
+			is_valid = false;
 	}
-	if (!set || (numbers > MAX_PORTS && !reader->given.nftables))
+	if (!is_valid || (numbers > MAX_PORTS && !reader->given.nftables))
 		ignore_rule(reader, "these are no ports, or too many: ", text);
+	else if (!set)
+		doubt_rule(reader, "a port of ", text);
 	else
 		rule_field(reader->firewall, reader->rule, field, set, false);
 }
 
-/* Proxmox VE accepts only the numbers and lower-case names in /etc/protocols. */
+/* Proxmox VE is known to accept the numbers and lower-case names in /etc/protocols. */
 static bool is_proxmox_protocol(const char *text, unsigned int value)
 {
 	char digits[16];
@@ -318,9 +356,12 @@ static void take_proxmox_icmp(struct proxmox_reader *reader, const char *type, b
 	const char *text = type;
 	struct number_range range;
 
-	if (!numbers || !proxmox_is_number(type))
+	if (!proxmox_is_number(type) || (!numbers && !streq(type, "0")))
 		text = proxmox_icmp_type(reader->firewall, type, v6);
-	if (!text || icmp_parse(text, v6, &range) < 0)
+	if (!text && !strpbrk(type, "0123456789,") &&
+	    !proxmox_icmp_type(reader->firewall, type, !v6) && netdb_lookup(NETDB_PORT, type) < 0)
+		doubt_rule(reader, "the type of ICMP ", type);
+	else if (!text || icmp_parse(text, v6, &range) < 0)
 		ignore_rule(reader, "there is no type of ICMP ", type);
 	else if (v6 || strcmp(text, "255") != 0) /* type 255 means any */
 		rule_range(reader->firewall, reader->rule, MATCH_ICMP + v6, range.low, range.high,
@@ -334,24 +375,26 @@ void proxmox_take_traffic(struct proxmox_reader *reader, const char *protocol, c
 	struct firewall *firewall = reader->firewall;
 	unsigned int value = 0;
 
-	if (protocol &&
-	    (protocol_number(protocol, &value) < 0 ||
-	     (protocol == reader->options[PROTOCOL] && !is_proxmox_protocol(protocol, value)))) {
-		ignore_rule(reader, "there is no protocol ", protocol);
+	if (protocol && protocol_number(protocol, &value) < 0) {
+		doubt_rule(reader, "the protocol ", protocol);
 		return;
 	}
+	if (protocol && protocol == reader->options[PROTOCOL] &&
+	    !is_proxmox_protocol(protocol, value))
+		doubt_rule(reader, "the spelling ", protocol);
 	if (value)
 		rule_range(firewall, rule, MATCH_PROTOCOL, value, value, false);
 	if (protocol_has_types((uint8_t)value))
 		rule_family(firewall, rule, family_bit(value == IPPROTO_ICMPV6));
-	if (sources && streq(sources, "0"))
-		sources = NULL;
-	if (ports && !sources && word_listed("icmp icmpv6", protocol)) {
-		take_proxmox_icmp(reader, ports, true, value == 58);
+	/* Only without a protocol does Proxmox VE take the port 0 for none. */
+	if (!value && streq(sources, "0"))
+		sources = nullptr;
+	if (!value && streq(ports, "0"))
+		ports = nullptr;
+	if (ports && !sources && word_listed("icmp icmpv6 ipv6-icmp", protocol)) {
+		take_proxmox_icmp(reader, ports, true, value == IPPROTO_ICMPV6);
 		return;
 	}
-	if (ports && streq(ports, "0"))
-		ports = NULL;
 	if ((ports || sources) && !protocol_has_ports((uint8_t)value) && value != 33 &&
 	    value != 136) {
 		ignore_rule(reader, "its ports lack a protocol that has ports", "");
@@ -379,6 +422,7 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 		rule_new(firewall, reader->chains[out], reader->line->place, NULL);
 
 	reader->rule = rule;
+	reader->out = out;
 	rule->comment = reader->line->comment;
 	if (group)
 		owner = group + 1;
@@ -391,8 +435,10 @@ static void add_proxmox_rule(struct proxmox_reader *reader, bool out, const char
 		rule->verdict = (enum verdict)word_value(actions, action);
 	else
 		ignore_rule(reader, "there is no action ", action);
+	if (reader->group_doubt)
+		doubt_rule(reader, "its group's option ", reader->group_doubt);
 	if (reader->unknown && reader->is_foreign)
-		leave_out_rule(reader, reader->unknown);
+		doubt_rule(reader, "", reader->unknown);
 	else if (reader->unknown)
 		ignore_rule(reader, "it has ", reader->unknown);
 	if (options[ICMP_TYPE] &&
@@ -539,7 +585,7 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 	if (reader->options[NIC] && strcmp(line->section, "rules") != 0)
 		reader->unknown = "-i within a group";
 	for (enum rule_option i = PROTOCOL; i < RULE_OPTIONS; i++)
-		if (reader->options[i] && strcasecmp(kind, "GROUP") == 0)
+		if (reader->options[i] && strcasecmp(kind, "GROUP") == 0 && !reader->is_foreign)
 			reader->unknown = "more than -i behind a group";
 	if (!*kind || *kind == '|' ||
 	    (reader->options[NIC] && strcmp(reader->options[NIC], reader->nic) != 0) ||
@@ -549,17 +595,21 @@ static void read_proxmox_rule(struct proxmox_reader *reader, struct file *file, 
 	line->used = true;
 	/* Groups are defined in cluster.fw, and do not nest. */
 	if (action && strcasecmp(kind, "GROUP") == 0 && strcmp(line->section, "rules") == 0 &&
-	    !reader->unknown) {
+	    (!reader->unknown || reader->is_foreign)) {
+		reader->group_doubt = reader->unknown;
 		if (!proxmox_read_section_rules(reader, reader->cluster,
 						import_text(firewall, "group %s", action)))
 			diagnose(firewall, RANK_NOTE, line->place,
 				 "has no effect: there is no group %s", action);
+		reader->group_doubt = nullptr;
 		return;
 	}
 	if (!action || (strcasecmp(kind, reader->forwards ? "FORWARD" : "IN") != 0 &&
 			strcasecmp(kind, "OUT") != 0)) {
 		diagnose(firewall, RANK_NOTE, line->place,
 			 "has no effect: it is not a rule for a guest");
+		if (proxmox_looks_like_denial(line))
+			proxmox_note_bad_denial(firewall, line);
 		return;
 	}
 	if (reader->forwards || strcasecmp(kind, "OUT") != 0)

@@ -50,6 +50,9 @@ static const char *ufw_setting(struct firewall *firewall, const char *text, cons
 	for (const char *line = text; line; line = strchr(line, '\n')) {
 		if (*line == '\n')
 			line++;
+		line += strspn(line, " \t");
+		if (begins_with(line, "export "))
+			line += strlen("export ");
 		if (strncmp(line, name, strlen(name)) == 0) {
 			line += strlen(name);
 			line += strspn(line, "\"'");

@@ -243,6 +243,7 @@ void pve_add_rules(struct arena *arena, struct follow_object *object, struct fir
 #define PVE_IMPORT_FIELDS(F)                                                 \
 	F(optional_string, text, VIEWER, "the rules in the policy language") \
 	F(optional_string, refusal, VIEWER, "why there is no text")          \
+	F(string_list, bad_rules, VIEWER, "the denials that cannot be read") \
 	F(string_list, warnings, VIEWER, "what an operator must know")
 RECORD_DECLARE(pve_import, PVE_IMPORT_FIELDS);
 

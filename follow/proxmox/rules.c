@@ -308,16 +308,22 @@ static void adopt_imported(json_t *policy, const json_t *imported, json_t *vport
 }
 
 /* Adds the diagnostics that an operator must know of. */
-static void pve_add_warnings(struct arena *arena, struct string_list *warnings,
+static void take_diagnostics(struct arena *arena, struct pve_import *import,
 			     const struct firewall *firewall)
 {
-	for (size_t i = 0; i < firewall->diagnostics.nr; i++) {
-		const struct diagnostic *one = &firewall->diagnostics.items[i];
+	_cleanup_dict_ struct string_set bad_places = {};
 
-		if (one->rank <= RANK_NARROWER || strncmp(one->text, "has no effect: ", 15) == 0 ||
-		    strncmp(one->text, "left out: this line", 19) == 0)
-			strings_add(arena, warnings,
-				    arena_printf(arena, "%s: %s", one->place, one->text));
+	list_for_each (one, &firewall->diagnostics) {
+		const char *text = arena_printf(arena, "%s: %s", one->place, one->text);
+
+		if (hash_table_find_name(&firewall->bad_denials, one->place)) {
+			if (string_set_add(&bad_places, one->place))
+				strings_add(arena, &import->bad_rules, text);
+		} else if (one->rank <= RANK_NARROWER ||
+			   begins_with(one->text, "has no effect: ") ||
+			   begins_with(one->text, "left out: this line")) {
+			strings_add(arena, &import->warnings, text);
+		}
 	}
 }
 
@@ -334,7 +340,7 @@ struct pve_import pve_import_of(struct arena *arena, struct firewall *firewall)
 		import.text = arena_strdup(arena, text);
 	else if (firewall->refusal || error)
 		import.refusal = arena_strdup(arena, string_or(firewall->refusal, error));
-	pve_add_warnings(arena, &import.warnings, firewall);
+	take_diagnostics(arena, &import, firewall);
 	return import;
 }
 
@@ -360,12 +366,12 @@ void pve_add_import(struct arena *arena, struct follow_object *object,
 		adopt_imported(object->policy, imported, applied_to, prefix, list, inspector);
 	} else {
 		append_denials(object->policy, applied_to, denial_prefix);
-		strings_add(arena, &object->warnings,
+		strings_add(arena, &object->bad_rules,
 			    arena_printf(arena, "%s is denied, since its rules cannot be read: %s",
 					 prefix, why));
 	}
-	list_for_each (warning, &import->warnings)
-		strings_add(arena, &object->warnings, *warning);
+	strings_extend(arena, &object->bad_rules, &import->bad_rules);
+	strings_extend(arena, &object->warnings, &import->warnings);
 }
 
 void pve_add_rules(struct arena *arena, struct follow_object *object, struct firewall *firewall,
