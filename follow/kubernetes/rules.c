@@ -255,7 +255,7 @@ static void index_by_title(struct translation *t, struct kube_policy_dict *index
 		kube_index_plain_policies(t, index, policy);
 }
 
-/* Schedules the policies that `other` lacks or has in another form. Returns whether there is any. */
+/* Schedules the policies that `other` lacks or has in another form. Returns whether any does. */
 static bool schedule_differences(struct translation *t, const struct kube_policy_dict *policies,
 				 const struct kube_policy_dict *other)
 {

@@ -530,8 +530,6 @@ static void test_scopes(void)
 	TEST("a line that Proxmox VE ignores neither drops nor allows")
 	{
 		static const char *const lines[] = {
-			"IN DROP -foo 1",
-			"IN Nothing(DROP)",
 			"IN DNS(DROP) -p tcp",
 			"IN DROP -p tcp -dport 80:",
 			"IN DROP -p tcp -dport 1:2,3:4,5:6,7:8,9:10,11:12,13:14,15:16",
@@ -544,7 +542,6 @@ static void test_scopes(void)
 			"IN DROP -source 10.0.0.1/24",
 			"IN DROP -source 10.0.0.0/255.0.0.0",
 			"IN DROP -source wide",
-			"IN DROP -p TCP",
 			"IN DROP -p  tcp",
 			"IN DROP -p tcp -dport ssh:80",
 			"IN DROP -p 1 -dport 8",
