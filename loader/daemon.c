@@ -352,6 +352,7 @@ static int start_devices(struct dfwd *d)
 		r = repair_open(&d->repair);
 	if (r < 0)
 		return r;
+	early_block_leave_tables(&d->early_block);
 	return bridge_guard_open(&d->bridge_guard);
 }
 

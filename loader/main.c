@@ -208,7 +208,7 @@ static int give_up(struct dfwd *d, int error, int *lock)
 		notify("STOPPING=1");
 		return 0;
 	}
-	if (blocks)
+	if (ours && early_block_is_needed(&d->early_block))
 		early_block_leave_process(&d->early_block, d->signals, lock);
 	return error;
 }
@@ -314,7 +314,7 @@ static int guard_instance(struct dfwd *d)
 	if (r < 0)
 		return r;
 	early_block_end(&d->early_block);
-	if (guest_devices_any(&d->early_block.devices))
+	if (early_block_is_needed(&d->early_block))
 		early_block_leave_process(&d->early_block, d->signals, &lock);
 	return restored;
 }

@@ -405,7 +405,9 @@ static int hear_nftables_change(const struct nlmsghdr *message, void *data)
 	const size_t prefix = strlen(REDIRECT_VETH_TABLE_PREFIX);
 	struct repair *repair = data;
 
-	if (NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_DELTABLE &&
+	/* The boot script deletes a counter. */
+	if ((NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_DELTABLE ||
+	     NFNL_MSG_TYPE(message->nlmsg_type) == NFT_MSG_DELOBJ) &&
 	    strncmp(table, "dfw-", strlen("dfw-")) == 0)
 		repair->guards_suspect = true;
 	if (strncmp(table, REDIRECT_VETH_TABLE_PREFIX, prefix) == 0)

@@ -149,10 +149,6 @@ void update_host_tables(struct bridge_guard *guard)
 	update_guard_table(guard, HOST_INGRESS_TABLE, false);
 	if (r < 0 || host_lacks_policy(&guard->host))
 		return;
-	/* A restart of nftables.service loads the boot script again, so the table that protects the
-	 * host during the boot may have reappeared. */
-	if (guard->host.rules)
-		guard->tables[HOST_BOOT_TABLE].absent = false;
 	update_guard_table(guard, HOST_BOOT_TABLE, false);
 	if (!guard->tables[0].failed && write_boot_file(guard) < 0)
 		guard->failed = true;
@@ -427,7 +423,7 @@ int bridge_guard_end(const char *instance, const char *run_dir)
 	int r = 0;
 
 	for (size_t i = 0; i < GUARD_TABLES && r == 0; i++)
-		r = delete_guard_table(&guard_tables[i], instance, run_dir);
+		r = delete_guard_table(&guard_tables[i], instance);
 	if (r == 0)
 		r = guard_group_dissolve(instance);
 	if (r == 0)

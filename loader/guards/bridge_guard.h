@@ -38,11 +38,11 @@ struct bridge_guard {
 	bool is_offline;	/* dfwd does not run, so the vports are known only from state.db */
 	struct guard_scan scan; /* the latest device scan */
 	struct {
-		char *text;    /* the nft script last loaded; NULL: unknown, or no table */
-		int nr_rules;  /* the rules that the kernel had after that script */
-		uint64_t sets; /* likewise, a hash of its sets; 0: unknown */
-		bool absent;   /* the table is known not to exist in the kernel */
-		bool failed;   /* the table in the kernel is out of date */
+		char *text;	  /* the nft script last loaded; NULL: unknown, or no table */
+		uint64_t version; /* of the rules that the kernel had after that script */
+		uint64_t sets;	  /* likewise, a hash of its sets; 0: unknown */
+		bool absent;	  /* the table is known not to exist in the kernel */
+		bool failed;	  /* the table in the kernel is out of date */
 	} tables[GUARD_TABLES];
 	char *boot_text;
 	struct host_tables host;

@@ -22,6 +22,7 @@
 #include "loader/hooks/blocker.h"
 #include "loader/state/vports.h"
 #include "common/base/log.h"
+#include "common/system/netlink.h"
 #include "common/system/notify.h"
 #include "loader/change/vport_editor.h"
 
@@ -96,6 +97,9 @@ static void blocker_links(struct early_block *early_block, bool all)
 	pthread_mutex_lock(&early_block->lock);
 	if (all || links_read(&early_block->links, blocker_link, &blocking) < 0)
 		r = links_list(blocker_link, &blocking);
+	/* Without tcx, a flush may also have taken the datapath from a device. */
+	if (boot_tables_restore(&early_block->boot_tables, early_block->instance))
+		r = links_list(blocker_link, &blocking);
 	pthread_mutex_unlock(&early_block->lock);
 	cleanup_close(&blocking.program);
 	if (r < 0)
@@ -107,11 +111,31 @@ void early_block_catch_up(struct early_block *early_block)
 	blocker_links(early_block, false);
 }
 
-/* Waits for a change of devices, or at most `ms`. Returns false if `end` is readable. */
-static bool wait_for_links(const struct early_block *early_block, int end, int ms)
+void early_block_leave_tables(struct early_block *early_block)
+{
+	pthread_mutex_lock(&early_block->lock);
+	netlink_close(&early_block->boot_tables.changes);
+	pthread_mutex_unlock(&early_block->lock);
+}
+
+static int nftables_fd(struct early_block *early_block)
+{
+	int fd = -1;
+
+	pthread_mutex_lock(&early_block->lock);
+	if (early_block->boot_tables.changes)
+		fd = mnl_socket_get_fd(early_block->boot_tables.changes);
+	pthread_mutex_unlock(&early_block->lock);
+	return fd;
+}
+
+/* Waits for a change of devices or of nftables, or at most `ms`. Returns false if `end` is
+ * readable. */
+static bool wait_for_links(struct early_block *early_block, int end, int ms)
 {
 	struct pollfd ready[] = {{.fd = end, .events = POLLIN},
-				 {.fd = early_block->links.fd, .events = POLLIN}};
+				 {.fd = early_block->links.fd, .events = POLLIN},
+				 {.fd = nftables_fd(early_block), .events = POLLIN}};
 
 	if (poll(ready, ARRAY_SIZE(ready), ms) < 0)
 		return errno != EINVAL;
@@ -139,6 +163,7 @@ int early_block_begin(struct early_block *early_block, bool configured)
 	early_block->blocked = true;
 	guest_devices_read(&early_block->devices, early_block->instance, configured);
 	early_block_dismiss(early_block->instance);
+	boot_tables_watch(&early_block->boot_tables, early_block->instance->name);
 	blocker_links(early_block, true);
 	early_block->stop = stop;
 	r = -pthread_create(&early_block->thread, NULL, run_early_block, early_block);
@@ -172,10 +197,19 @@ static bool asked_to_end(int signals)
 
 void early_block_stay(struct early_block *early_block, int signals)
 {
+	boot_tables_watch(&early_block->boot_tables, early_block->instance->name);
 	while (wait_for_links(early_block, signals, NOTIFY_ALIVE_MS) || !asked_to_end(signals)) {
 		early_block_catch_up(early_block);
 		notify_alive();
 	}
+}
+
+bool early_block_is_needed(const struct early_block *early_block)
+{
+	char path[PATH_MAX];
+
+	return guest_devices_any(&early_block->devices) ||
+	       access(state_dir_path(early_block->instance, BOOT_SCRIPT, path), F_OK) == 0;
 }
 
 /* After a failed start or `dfwd --guard`, a fallback process blocks new devices until this file is
@@ -186,6 +220,7 @@ static _Noreturn void stay_until_dismissed(struct early_block *early_block, int 
 {
 	struct stat stat;
 
+	boot_tables_watch(&early_block->boot_tables, early_block->instance->name);
 	dprintf(file, "%d\n", (int)getpid());
 	while (flock(file, LOCK_EX) == 0 && fstat(file, &stat) == 0 && stat.st_nlink) {
 		early_block_catch_up(early_block);

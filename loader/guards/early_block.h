@@ -4,12 +4,14 @@
 
 #include <pthread.h>
 
+#include "loader/guards/boot_tables.h"
 #include "loader/state/guest_devices.h"
 
 /*
  * Blocks the device of a vport from the moment when it appears until the datapath is attached. A
  * thread does that, so neither a start nor a large policy keeps a new device open. If the start
- * fails, a process remains for the same job.
+ * fails, a process remains for the same job. Until dfwd has loaded its guards, both also restore
+ * the tables of nftables after a flush.
  */
 
 struct early_block {
@@ -26,6 +28,7 @@ struct early_block {
 	pthread_mutex_t lock;
 	struct guest_devices devices;
 	struct links links;
+	struct boot_tables boot_tables;
 	bool blocked; /* some devices are blocked */
 };
 
@@ -33,6 +36,8 @@ struct early_block {
  * thread. It needs no datapath. `configured` is false if the configuration could not be read.
  * Returns 0 or a negative errno. */
 int early_block_begin(struct early_block *early_block, bool configured);
+/* Leaves nftables to the caller, which is about to load the guards. */
+void early_block_leave_tables(struct early_block *early_block);
 /* Blocks the new devices that the thread has not come to yet. */
 void early_block_catch_up(struct early_block *early_block);
 /* Blocks an enforced device whose vport is about to go. Returns 0 or a negative errno (logged). */
@@ -47,6 +52,8 @@ void early_block_pause(struct early_block *early_block);
 /* Ends the thread. Blocked devices stay blocked. */
 void early_block_end(struct early_block *early_block);
 
+/* Whether a process must remain without dfwd, since there are vports or guards. */
+bool early_block_is_needed(const struct early_block *early_block);
 /* These two keep blocking new devices after dfwd has failed to start. Call early_block_end() first.
  * early_block_stay() does the work in this process, until a signal arrives on the signalfd
  * `signals`. early_block_leave_process() leaves it to a child process, which closes `*lock`, and

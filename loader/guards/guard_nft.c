@@ -8,14 +8,21 @@
 #include "common/base/log.h"
 #include "loader/guards/guard_parts.h"
 
-int delete_guard_table(const struct guard_table *table, const char *instance, const char *run_dir)
+constexpr int VERSION_TRIES = 5;
+
+int delete_guard_table(const struct guard_table *table, const char *instance)
 {
-	char name[NAME_MAX], text[2 * NAME_MAX];
+	struct nft_batch batch;
+	char name[NAME_MAX];
+	int r;
 
 	if (!nft_has_table(table->protocol, guard_table_name(table, instance, name)))
 		return 0;
-	snprintf(text, sizeof(text), "delete table %s %s\n", table->family, name);
-	return nft_run(run_dir, text, false);
+	nft_batch_begin(&batch, table->protocol, name);
+	r = nft_batch_commit(&batch);
+	if (r < 0)
+		return fail_errno(r, "cannot delete the table %s %s", table->family, name);
+	return 0;
 }
 
 static bool table_is_needed(const struct bridge_guard *guard, size_t i)
@@ -37,12 +44,16 @@ static bool table_is_needed(const struct bridge_guard *guard, size_t i)
 	}
 }
 
+/* An empty line ends the commands for each table, see boot_tables.c. */
 static void write_boot_script(FILE *file, const struct bridge_guard *guard)
 {
-	for (size_t i = 0; i < HOST_TABLE; i++)
-		if (guard_tables[i].kind != GUARD_OF_OVS && table_is_needed(guard, i))
-			guard_table_write(file, &guard_tables[i], guard->instance->name,
-					  &guard->scan, true);
+	for (size_t i = 0; i < HOST_TABLE; i++) {
+		if (guard_tables[i].kind == GUARD_OF_OVS || !table_is_needed(guard, i))
+			continue;
+		guard_table_write(file, &guard_tables[i], guard->instance->name, &guard->scan,
+				  true);
+		fputc('\n', file);
+	}
 	if (guard->host.rules)
 		host_table_write(file, &guard_tables[HOST_BOOT_TABLE], &guard->host);
 }
@@ -86,9 +97,10 @@ static int load_guard_table(struct bridge_guard *guard, size_t i, const char *te
 
 	guard_table_name(table, guard->instance->name, name);
 	guard->tables[i].sets = hash_guard_sets(table, name);
-	/* The kernel itself removes a chain of the netdev family, together with its device. */
-	if (table->protocol != NFPROTO_NETDEV)
-		guard->tables[i].nr_rules = nft_count_rules(table->protocol, name);
+	/* If the version stays unknown, the table is merely loaded again. */
+	for (int tries = 0; tries < VERSION_TRIES; tries++)
+		if (nft_rules_version(table->protocol, name, &guard->tables[i].version) == 0)
+			break;
 	return r;
 }
 
@@ -102,7 +114,7 @@ int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet)
 	if (table->kind == GUARD_OF_OVS && switch_is_unknown(guard))
 		return 0;
 	if (!needed && !guard->tables[i].absent)
-		r = delete_guard_table(table, guard->instance->name, guard->instance->run_dir);
+		r = delete_guard_table(table, guard->instance->name);
 	else if (needed && !streq(text, guard->tables[i].text))
 		r = load_guard_table(guard, i, text, quiet);
 	guard->tables[i].failed = r < 0;
@@ -142,7 +154,7 @@ int write_boot_file(struct bridge_guard *guard)
 	text = guard_text(guard, NULL);
 	if (guard->boot_text && strcmp(text, guard->boot_text) == 0)
 		return 0;
-	state_dir_path(guard->instance, "guard.nft", path);
+	state_dir_path(guard->instance, BOOT_SCRIPT, path);
 	if (!guard_scan_has_guards(&guard->scan) && !guard->host.rules)
 		unlink(path);
 	else
@@ -154,14 +166,18 @@ int write_boot_file(struct bridge_guard *guard)
 	return 0;
 }
 
-/* Whether the table has its rules and its sets' elements, and is not that of the boot script. */
-static bool table_is_intact(const struct guard_table *table, const char *name, int nr_loaded,
-			    uint64_t loaded_sets)
+/* Whether the table still has the rules and elements that dfwd has loaded. Those of a saved ruleset
+ * or of the boot script may look alike, but are older. */
+static bool table_is_intact(const struct guard_table *table, const char *name,
+			    uint64_t loaded_version, uint64_t loaded_sets)
 {
 	const uint64_t sets = loaded_sets ? hash_guard_sets(table, name) : 0;
-	const int nr_rules = nft_count_rules(table->protocol, name);
+	uint64_t version;
 
-	if ((nr_rules >= 0 && nr_rules < MAX(nr_loaded, 1)) || (sets && sets != loaded_sets))
+	if (nft_rules_version(table->protocol, name, &version) == 0 &&
+	    (!version || version != loaded_version))
+		return false;
+	if (sets && sets != loaded_sets)
 		return false;
 	return table->kind == GUARD_OF_HOST ||
 	       nft_has_counter(table->protocol, name, GUARD_COMPLETE);
@@ -173,13 +189,19 @@ bool notice_flush(struct bridge_guard *guard)
 	bool any = false;
 
 	for (size_t i = 0; i < GUARD_TABLES; i++) {
-		guard_table_name(&guard_tables[i], guard->instance->name, name);
+		const struct guard_table *table = &guard_tables[i];
+
+		guard_table_name(table, guard->instance->name, name);
+		/* A reload of nftables may bring back a table that dfwd has deleted. */
+		if (guard->tables[i].absent && nft_has_table(table->protocol, name)) {
+			guard->tables[i].absent = false;
+			any = true;
+		}
 		if (!guard->tables[i].text ||
-		    table_is_intact(&guard_tables[i], name, guard->tables[i].nr_rules,
-				    guard->tables[i].sets))
+		    table_is_intact(table, name, guard->tables[i].version, guard->tables[i].sets))
 			continue;
 		log_warning("somebody has changed the guard's table %s %s: dfwd restores it",
-			    guard_tables[i].family, name);
+			    table->family, name);
 		free(TAKE_PTR(guard->tables[i].text));
 		any = true;
 	}

@@ -50,7 +50,7 @@ int add_all_switches(struct bridge_guard *guard, const char *instance);
 
 /* ---- guard_nft.c ----------------------------------------------------------------------------- */
 
-int delete_guard_table(const struct guard_table *table, const char *instance, const char *run_dir);
+int delete_guard_table(const struct guard_table *table, const char *instance);
 int update_guard_table(struct bridge_guard *guard, size_t i, bool quiet);
 /* Updates the table of the bridge family. If nft refuses it, the kernel may be unable to match
  * bridges by name, so this retries with rules that cover all bridges. */

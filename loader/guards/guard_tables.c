@@ -181,8 +181,8 @@ static void write_device_sets(const struct table_writer *out)
 			continue;
 		if (!any)
 			fprintf(out->file, "add element %s open {", out->name);
-		/* nft would take a bare 7 for a device named "7". The space forces an ifindex. */
-		fprintf(out->file, " \" %u\",", scan->table.links[i].ifindex);
+		fprintf(out->file, " " NFT_INDEX_FORMAT ",",
+			nft_index(scan->table.links[i].ifindex));
 		any = true;
 	}
 	fputs(any ? " }\n" : "", out->file);
@@ -294,7 +294,8 @@ static void write_judging_chain(const struct table_writer *out, const struct end
 	json_t *trusted, *entry;
 	size_t i;
 
-	fprintf(out->file, "\tchain %s {\n\t\t%s @open return\n\t\t%s @trusted return\n",
+	fprintf(out->file,
+		"\tchain %s {\n\t\t%s" NFT_INDEX_MASK " @open return\n\t\t%s @trusted return\n",
 		end->chain, end->index, end->name);
 	json_object_foreach (out->scan->guards, key, trusted) {
 		json_array_foreach (trusted, i, entry) {
@@ -425,10 +426,11 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 		 guard_table_name(table, instance, name));
 	fprintf(file, "table %s {\n\tcounter " GUARD_COUNTER " { }\n", out.name);
 	fputs("\tcounter " GUARD_COMPLETE " { }\n", file);
+	/* From 1.1.2 on, nft marks a set with `type` in a way that crashes older versions. */
 	if (table->kind != GUARD_OF_OVS)
-		fputs("\tset bridges { type ifname; }\n\tset inner { type ifname; }\n"
-		      "\tset trusted { type ifname; }\n\tset guests { type ifname; }\n"
-		      "\tset open { type iface_index; size 16384; }\n",
+		fputs("\tset bridges { typeof iifname; }\n\tset inner { typeof iifname; }\n"
+		      "\tset trusted { typeof iifname; }\n\tset guests { typeof iifname; }\n"
+		      "\tset open { typeof iif; size 16384; }\n",
 		      file);
 	fprintf(file, "}\nflush table %s\n", out.name);
 	if (boot)
@@ -439,7 +441,9 @@ void guard_table_write(FILE *file, const struct guard_table *table, const char *
 	}
 	write_named_sets(&out);
 	write_guest_set(&out);
-	if (!boot)
+	if (boot)
+		empty_set(&out, "open");
+	else
 		write_device_sets(&out);
 	fprintf(file, "table %s {\n", out.name);
 	for (size_t i = 0; i < ARRAY_SIZE(ends); i++) {

@@ -21,6 +21,8 @@
  * for the boot deletes it, since that script lists no devices, and may name an older group. */
 #define GUARD_COMPLETE "complete"
 
+#define BOOT_SCRIPT "guard.nft" /* in the state directory */
+
 #define GUARD_DROP "counter name \"" GUARD_COUNTER "\" drop\n"
 
 /* Unescapes a device name, since nft needs the bytes that the kernel has. */
@@ -42,7 +44,7 @@ const char *guard_table_name(const struct guard_table *table, const char *instan
 bool guard_table_needed(const struct guard_table *table, const struct guard_scan *scan);
 
 /* Writes the nft commands that create or update the table. With `boot`, they do not depend on the
- * existing devices, and leave the set `open` unchanged. */
+ * existing devices, and empty the set `open`, whose indices may stem from an earlier boot. */
 void guard_table_write(FILE *file, const struct guard_table *table, const char *instance,
 		       const struct guard_scan *scan, bool boot);
 

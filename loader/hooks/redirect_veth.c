@@ -9,7 +9,6 @@
 #include <linux/if_ether.h>
 #include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
-#include <linux/netfilter/nfnetlink.h>
 #include <linux/pkt_cls.h>
 #include <linux/rtnetlink.h>
 #include <linux/veth.h>
@@ -19,6 +18,7 @@
 #include "loader/hooks/redirect_veth.h"
 #include "loader/hooks/filters.h"
 #include "loader/hooks/instructions.h"
+#include "loader/kernel/nft.h"
 #include "common/system/netlink.h"
 #include "common/base/util.h"
 
@@ -106,71 +106,17 @@ static int delete_redirect_veth(uint32_t ifindex)
 
 /* ---- The table ------------------------------------------------------------------------------- */
 
-/* One transaction of nftables. */
-struct table_batch {
-	char bytes[2048];
-	struct nlmsghdr *last;
+/* Begins a transaction that first deletes the device's table. */
+static void begin_table_batch(struct nft_batch *batch, uint32_t ifindex)
+{
 	char table[REDIRECT_VETH_TABLE_LEN];
-};
 
-static void *batch_tail(struct table_batch *batch)
-{
-	if (batch->last)
-		return mnl_nlmsg_get_payload_tail(batch->last);
-	return batch->bytes;
+	nft_batch_begin(batch, NFPROTO_NETDEV, redirect_veth_table(ifindex, table));
 }
 
-static void put_batch_border(struct table_batch *batch, uint16_t type)
+static void put_chain(struct nft_batch *batch, bool egress, const char *device)
 {
-	struct nfgenmsg header = {};
-
-	memcpy(&header.res_id, &(uint16_t){htons(NFNL_SUBSYS_NFTABLES)}, sizeof(header.res_id));
-	batch->last = netlink_request(batch_tail(batch), type, &header, sizeof(header));
-	batch->last->nlmsg_flags = NLM_F_REQUEST;
-}
-
-/* The attribute for the table's name has the same number in all types of messages. */
-static struct nlmsghdr *put_table_message(struct table_batch *batch, uint16_t type, uint16_t flags)
-{
-	batch->last = redirect_veth_request(batch_tail(batch), type, flags);
-	mnl_attr_put_strz(batch->last, NFTA_TABLE_NAME, batch->table);
-	return batch->last;
-}
-
-/* Begins a transaction that first deletes the table. It is created just before that, so that the
- * deletion cannot fail. */
-static void begin_table_batch(struct table_batch *batch, uint32_t ifindex)
-{
-	*batch = (struct table_batch){};
-	redirect_veth_table(ifindex, batch->table);
-	put_batch_border(batch, NFNL_MSG_BATCH_BEGIN);
-	put_table_message(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
-	put_table_message(batch, NFT_MSG_DELTABLE, 0);
-}
-
-/* The kernel answers with the first error, or acknowledges the last message. */
-static int commit_table_batch(struct table_batch *batch)
-{
-	_cleanup_(netlink_close) struct mnl_socket *socket =
-		mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
-	char answer[4096];
-	ssize_t bytes = -1;
-
-	batch->last->nlmsg_flags |= NLM_F_ACK;
-	put_batch_border(batch, NFNL_MSG_BATCH_END);
-	if (socket && mnl_socket_sendto(socket, batch->bytes,
-					(size_t)((char *)batch_tail(batch) - batch->bytes)) > 0)
-		bytes = mnl_socket_recvfrom(socket, answer, sizeof(answer));
-	if (bytes > 0 && mnl_cb_run(answer, (size_t)bytes, 0, 0, NULL, NULL) >= 0)
-		return 0;
-	if (errno == ENOENT || errno == EOPNOTSUPP || errno == EPROTONOSUPPORT)
-		return NO_NFTABLES;
-	return -errno;
-}
-
-static void put_chain(struct table_batch *batch, bool egress, const char *device)
-{
-	struct nlmsghdr *chain = put_table_message(batch, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
+	struct nlmsghdr *chain = nft_batch_put(batch, NFT_MSG_NEWCHAIN, NLM_F_CREATE);
 	struct nlattr *hook;
 
 	mnl_attr_put_strz(chain, NFTA_CHAIN_NAME, redirect_veth_chains[egress]);
@@ -221,10 +167,9 @@ static void put_expression_data(struct nlmsghdr *rule, const struct expression *
 	mnl_attr_nest_end(rule, data);
 }
 
-static void put_chain_rule(struct table_batch *batch, bool egress, const struct expression *one)
+static void put_chain_rule(struct nft_batch *batch, bool egress, const struct expression *one)
 {
-	struct nlmsghdr *rule =
-		put_table_message(batch, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
+	struct nlmsghdr *rule = nft_batch_put(batch, NFT_MSG_NEWRULE, NLM_F_CREATE | NLM_F_APPEND);
 	struct nlattr *list;
 
 	mnl_attr_put_strz(rule, NFTA_RULE_CHAIN, redirect_veth_chains[egress]);
@@ -257,19 +202,19 @@ static int write_redirect_veth_table(uint32_t ifindex)
 		{{LOAD, DFW_MARK_TURN}, {SET_MARK, 0}, {LOAD, veth}, {FORWARD, 0}},
 		{{LOAD, veth}, {FORWARD, 0}},
 	};
-	struct table_batch batch;
+	struct nft_batch batch;
 	char device[IF_NAMESIZE];
 	int r;
 
 	if (!if_indextoname(ifindex, device))
 		return -ENODEV;
 	begin_table_batch(&batch, ifindex);
-	put_table_message(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	nft_batch_put(&batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
 	put_chain(&batch, false, device);
 	put_chain(&batch, true, device);
 	for (size_t i = 0; i < REDIRECT_VETH_RULES; i++)
 		put_chain_rule(&batch, i == REDIRECT_VETH_RULES - 1, rules[i]);
-	r = commit_table_batch(&batch);
+	r = nft_batch_commit(&batch);
 	if (r < 0 && !if_indextoname(ifindex, device))
 		return -ENODEV;
 	return r;
@@ -314,12 +259,12 @@ int redirect_veth_connect(uint32_t ifindex)
 
 int redirect_veth_remove(uint32_t ifindex)
 {
-	struct table_batch batch;
+	struct nft_batch batch;
 	int r = redirect_veth_shortcut_end(ifindex);
 
 	begin_table_batch(&batch, ifindex);
 	if (r == 0)
-		r = commit_table_batch(&batch);
+		r = nft_batch_commit(&batch);
 	if (r < 0 && r != NO_NFTABLES)
 		return r;
 	return delete_redirect_veth(ifindex);

@@ -204,17 +204,20 @@ static void write_management(FILE *file, const struct config *config)
 }
 
 /* Accepts the packets that the datapath has judged. Devices are given by index, since a new device
- * may have a known name. The space keeps nft from reading the number as a name. */
+ * may have a known name. */
 static void write_filtered_devices(FILE *file, const struct host_devices *devices, const char *key)
 {
 	list_for_each (device, &devices->list)
 		if (device->named && nft_can_quote(device->name))
-			fprintf(file, "\t\tmeta %s \" %u\" meta %sname \"%s\" accept\n", key,
-				device->ifindex, key, AS_BYTES(device->name));
-	fprintf(file, "\t\tmeta %s { \" %u\"", key, LOOPBACK_INDEX);
+			fprintf(file,
+				"\t\tmeta %s" NFT_INDEX_MASK " == " NFT_INDEX_FORMAT
+				" meta %sname \"%s\" accept\n",
+				key, nft_index(device->ifindex), key, AS_BYTES(device->name));
+	fprintf(file, "\t\tmeta %s" NFT_INDEX_MASK " { " NFT_INDEX_FORMAT, key,
+		nft_index(LOOPBACK_INDEX));
 	list_for_each (device, &devices->list)
 		if (device->filtered)
-			fprintf(file, ", \" %u\"", device->ifindex);
+			fprintf(file, ", " NFT_INDEX_FORMAT, nft_index(device->ifindex));
 	fputs(" } accept\n", file);
 }
 
@@ -224,8 +227,13 @@ static void write_vrfs(FILE *file, const struct host_devices *devices)
 {
 	if (devices->vrfs.nr)
 		write_filtered_devices(file, devices, "sdif");
-	list_for_each (vrf, &devices->vrfs)
-		fprintf(file, "\t\tiif \" %u\" meta sdif { \" 0\", \" %u\" } accept\n", *vrf, *vrf);
+	list_for_each (vrf, &devices->vrfs) {
+		fprintf(file, "\t\tiif" NFT_INDEX_MASK " == " NFT_INDEX_FORMAT, nft_index(*vrf));
+		fprintf(file,
+			" meta sdif" NFT_INDEX_MASK " { " NFT_INDEX_FORMAT ", " NFT_INDEX_FORMAT
+			" } accept\n",
+			nft_index(0), nft_index(*vrf));
+	}
 }
 
 static void write_input_chain(FILE *file, const struct host_tables *tables)

@@ -7,20 +7,24 @@
 #include <spawn.h>
 #include <sys/wait.h>
 
+#include <linux/netfilter.h>
 #include <linux/netfilter/nf_tables.h>
 #include <linux/netfilter/nfnetlink.h>
 
+#include "common/base/arena.h"
 #include "common/base/file.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "common/system/netlink.h"
+#include "loader/hooks/filters.h"
 #include "loader/kernel/nft.h"
 
 /* SELinux runs nft in a domain that may read a pipe, but none of dfw's files. cat fills the pipe,
  * since nft would commit the first half of a transaction if dfwd died while writing it. For the
  * same reason a failure of cat leaves a syntax error. */
-#define NFT_PIPELINE	  "{ cat \"$0\" || echo '!'; } | nft -f -"
+#define NFT_PIPELINE	  "{ cat \"$0\" || echo '!'; } | nft -f - >/dev/null"
 #define COMMAND_NOT_FOUND 127
+#define COMMAND_CRASHED	  (128 + SIGSEGV)
 
 static int spawn_nft(char *path, bool quiet)
 {
@@ -38,12 +42,27 @@ static int spawn_nft(char *path, bool quiet)
 		r = -errno;
 	if (r == 0 && WIFEXITED(status) && WEXITSTATUS(status) == COMMAND_NOT_FOUND)
 		return -ENOENT;
+	if (r == 0 && WIFEXITED(status) && WEXITSTATUS(status) == COMMAND_CRASHED)
+		return -EFAULT;
 	if (r == 0 && status)
 		return -EIO;
 	return r;
 }
 
-int nft_run(const char *run_dir, const char *text, bool quiet)
+/* nft first reads the sets of all tables, and versions before 1.1.2 crash on a set that a later one
+ * has declared by `type`. If the last command lists a table, they read only that table. */
+static const char *confined_to_own_table(struct arena *arena, const char *text)
+{
+	const char *line = begins_with(text, "table ") ? text : strstr(text, "\ntable ");
+	char family[16], name[NAME_MAX];
+
+	if (!line || sscanf(line, " table %15s %254s", family, name) != 2)
+		return text;
+	return arena_printf(arena, "%s\nlist table %s %s\n", text, family, name);
+}
+
+/* Returns as nft_run(), or -EFAULT if nft crashes. */
+static int run_script(const char *run_dir, const char *text, bool quiet)
 {
 	char path[PATH_MAX];
 	int r;
@@ -54,6 +73,8 @@ int nft_run(const char *run_dir, const char *text, bool quiet)
 		return fail_errno(r, "%s", path);
 	r = spawn_nft(path, quiet);
 	unlink(path);
+	if (r == -EFAULT)
+		return r;
 	if (r == -ENOENT)
 		return fail(r, "nft(8) is missing: install nftables");
 	if (r == -EIO) {
@@ -64,6 +85,24 @@ int nft_run(const char *run_dir, const char *text, bool quiet)
 	if (r < 0)
 		return fail_errno(r, "cannot run nft");
 	return 0;
+}
+
+int nft_run(const char *run_dir, const char *text, bool quiet)
+{
+	static bool has_crashed;
+	_cleanup_arena_ struct arena arena = {};
+	int r;
+
+	if (!has_crashed) {
+		r = run_script(run_dir, text, quiet);
+		if (r != -EFAULT)
+			return r;
+		has_crashed = true;
+	}
+	r = run_script(run_dir, confined_to_own_table(&arena, text), quiet);
+	if (r == -EFAULT)
+		return fail(r, "nft crashes: install a version as new as any other on this host");
+	return r;
 }
 
 /* nft has no escape for a quote. An asterisk is a wildcard, and a backslash may escape one. */
@@ -89,7 +128,17 @@ struct nft_answer {
 	int found;	  /* the number of messages */
 	bool dormant;	  /* the table is switched off */
 	uint64_t packets; /* the value of a named counter */
+	uint64_t handles; /* a sum of the hashed handles of tables or rules */
 };
+
+static uint64_t hash_of_handle(struct attributes all, uint16_t type)
+{
+	const void *handle = netlink_value(all, type, sizeof(uint64_t));
+
+	if (!handle)
+		return 0;
+	return hash_bytes(0, handle, sizeof(uint64_t));
+}
 
 static int read_nft_answer(const struct nlmsghdr *header, void *data)
 {
@@ -103,9 +152,13 @@ static int read_nft_answer(const struct nlmsghdr *header, void *data)
 	answer->found++;
 	if (packets)
 		answer->packets = be64toh(mnl_attr_get_u64(packets));
-	if (NFNL_MSG_TYPE(header->nlmsg_type) == NFT_MSG_NEWTABLE)
+	if (NFNL_MSG_TYPE(header->nlmsg_type) == NFT_MSG_NEWRULE)
+		answer->handles += hash_of_handle(all, NFTA_RULE_HANDLE);
+	if (NFNL_MSG_TYPE(header->nlmsg_type) == NFT_MSG_NEWTABLE) {
+		answer->handles += hash_of_handle(all, NFTA_TABLE_HANDLE);
 		answer->dormant =
 			be32toh(netlink_number(all, NFTA_TABLE_FLAGS)) & NFT_TABLE_F_DORMANT;
+	}
 	return MNL_CB_OK;
 }
 
@@ -135,15 +188,23 @@ bool nft_has_table(uint8_t family, const char *table)
 	return ask_nft(NFT_MSG_GETTABLE, family, table, NULL).found;
 }
 
-int nft_count_rules(uint8_t family, const char *table)
+/* The kernel never reuses the handle of a table, or that of a rule within its table. */
+int nft_rules_version(uint8_t family, const char *table, uint64_t *version)
 {
 	const struct nft_answer rules = ask_nft(NFT_MSG_GETRULE, family, table, NULL);
+	const struct nft_answer itself = ask_nft(NFT_MSG_GETTABLE, family, table, NULL);
 
-	if (ask_nft(NFT_MSG_GETTABLE, family, table, NULL).dormant)
-		return 0;
+	*version = 0;
 	if (rules.error == -EINTR)
 		return -EINTR;
-	return rules.found;
+	if (itself.dormant || !rules.found)
+		return 0;
+	/* The kernel itself removes a chain of the netdev family, together with its device. */
+	if (family == NFPROTO_NETDEV)
+		*version = itself.handles | 1;
+	else
+		*version = (hash_mix(itself.handles) + rules.handles) | 1;
+	return 0;
 }
 
 static int sum_elements(const struct nlmsghdr *header, void *data)
@@ -180,4 +241,64 @@ bool nft_has_counter(uint8_t family, const char *table, const char *counter)
 uint64_t nft_packets(uint8_t family, const char *table, const char *counter)
 {
 	return ask_nft(NFT_MSG_GETOBJ, family, table, counter).packets;
+}
+
+/* ---- Transactions by netlink ----------------------------------------------------------------- */
+
+static void *batch_tail(struct nft_batch *batch)
+{
+	if (batch->last)
+		return mnl_nlmsg_get_payload_tail(batch->last);
+	return batch->bytes;
+}
+
+static void put_batch_border(struct nft_batch *batch, uint16_t type)
+{
+	struct nfgenmsg header = {};
+
+	memcpy(&header.res_id, &(uint16_t){htobe16(NFNL_SUBSYS_NFTABLES)}, sizeof(header.res_id));
+	batch->last = netlink_request(batch_tail(batch), type, &header, sizeof(header));
+	batch->last->nlmsg_flags = NLM_F_REQUEST;
+}
+
+/* The attribute for the table's name has the same number in all types of messages. */
+struct nlmsghdr *nft_batch_put(struct nft_batch *batch, uint16_t type, uint16_t flags)
+{
+	const struct nfgenmsg header = {.nfgen_family = batch->family};
+
+	batch->last = netlink_request(batch_tail(batch), NFNL_SUBSYS_NFTABLES << 8 | type, &header,
+				      sizeof(header));
+	batch->last->nlmsg_flags = NLM_F_REQUEST | flags;
+	mnl_attr_put_strz(batch->last, NFTA_TABLE_NAME, batch->table);
+	return batch->last;
+}
+
+/* The table is created just before its deletion, so that this cannot fail. */
+void nft_batch_begin(struct nft_batch *batch, uint8_t family, const char *table)
+{
+	*batch = (struct nft_batch){.family = family};
+	snprintf(batch->table, sizeof(batch->table), "%s", table);
+	put_batch_border(batch, NFNL_MSG_BATCH_BEGIN);
+	nft_batch_put(batch, NFT_MSG_NEWTABLE, NLM_F_CREATE);
+	nft_batch_put(batch, NFT_MSG_DELTABLE, 0);
+}
+
+/* The kernel answers with the first error, or acknowledges the last message. */
+int nft_batch_commit(struct nft_batch *batch)
+{
+	_cleanup_(netlink_close) struct mnl_socket *socket =
+		mnl_socket_open2(NETLINK_NETFILTER, SOCK_CLOEXEC);
+	char answer[4096];
+	ssize_t bytes = -1;
+
+	batch->last->nlmsg_flags |= NLM_F_ACK;
+	put_batch_border(batch, NFNL_MSG_BATCH_END);
+	if (socket && mnl_socket_sendto(socket, batch->bytes,
+					(size_t)((char *)batch_tail(batch) - batch->bytes)) > 0)
+		bytes = mnl_socket_recvfrom(socket, answer, sizeof(answer));
+	if (bytes > 0 && mnl_cb_run(answer, (size_t)bytes, 0, 0, NULL, NULL) >= 0)
+		return 0;
+	if (errno == ENOENT || errno == EOPNOTSUPP || errno == EPROTONOSUPPORT)
+		return NO_NFTABLES;
+	return -errno;
 }

@@ -73,7 +73,10 @@ must "in a boot without dfwd, the rules hold when the network comes up" without_
 after() { saying on systemctl "$1" nftables && until_true 30 prints 22 open-ports; }
 it "...and after a reload of nftables" after reload
 it "...and after its restart" after restart
-flushed() { saying on nft flush ruleset && prints "22 23" open-ports; }
+flushed() {
+    saying on rm -f /run/dfw/default/guard.pid && saying on nft flush ruleset &&
+        prints "22 23" open-ports
+}
 it "control: without these rules the host is open" flushed
 included() {
     echo 'include "/var/lib/dfw/*/guard.nft"' >>"$M/root/etc/nftables.conf" &&

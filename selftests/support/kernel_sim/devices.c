@@ -305,6 +305,17 @@ static int answer_nftables(const struct mnl_socket *mnl, const struct nlmsghdr *
 	return 0;
 }
 
+/* The only transaction on the table of the family bridge deletes it. */
+static int run_nftables_batch(const struct nlmsghdr *begin)
+{
+	const struct nfgenmsg *first = mnl_nlmsg_get_payload(mnl_nlmsg_get_payload_tail(begin));
+
+	if (first->nfgen_family != NFPROTO_BRIDGE)
+		return -ENOENT;
+	kernel_delete_table();
+	return 0;
+}
+
 static void put_tuple(struct nlmsghdr *message, uint16_t type, uint8_t protocol,
 		      struct dnat_end from, struct dnat_end to)
 {
@@ -463,6 +474,8 @@ ssize_t mnl_socket_sendto(const struct mnl_socket *mnl, const void *request, siz
 		   header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETOBJ) ||
 		   header->nlmsg_type == (NFNL_SUBSYS_NFTABLES << 8 | NFT_MSG_GETRULE)) {
 		error = answer_nftables(mnl, header);
+	} else if (header->nlmsg_type == NFNL_MSG_BATCH_BEGIN) {
+		error = run_nftables_batch(header);
 	} else if ((header->nlmsg_flags & NLM_F_DUMP) != NLM_F_DUMP) {
 		error = -ENOENT;
 	}

@@ -228,6 +228,7 @@ struct device *kernel_device(const char *name);
 void kernel_announce_device(const struct device *device);
 /* Does the nft table of guarded bridges exist, and does it let a device send? */
 bool kernel_has_table(void);
+void kernel_delete_table(void);
 bool kernel_lets_speak(uint32_t ifindex);
 /* Removes the objects that have no references. */
 void kernel_collect(void);

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "loader/kernel/nft.h"
 #include "selftests/support/kernel_sim/calls.h"
 #include "selftests/support/kernel_sim/kernel.h"
 
@@ -26,6 +27,13 @@ bool kernel_has_table(void)
 	char path[PATH_MAX];
 
 	return access(table_path(path), F_OK) == 0;
+}
+
+void kernel_delete_table(void)
+{
+	char path[PATH_MAX];
+
+	unlink(table_path(path));
 }
 
 static void copy(FILE *from, FILE *to)
@@ -61,9 +69,7 @@ static int run(const char *script)
 	}
 	mode = fscanf(from, "%15s", word) == 1 && strcmp(word, "flush") == 0 ? "ae" : "we";
 	fseek(from, 0, SEEK_SET);
-	if (strcmp(word, "delete") == 0) {
-		unlink(table_path(path));
-	} else if ((to = fopen(table_path(path), mode))) {
+	if ((to = fopen(table_path(path), mode))) {
 		copy(from, to);
 		fclose(to);
 	}
@@ -154,7 +160,7 @@ bool kernel_lets_speak(uint32_t ifindex)
 		while ((list = strpbrk(list, "0123456789"))) {
 			char *end;
 
-			found |= strtoul(list, &end, 10) == ifindex;
+			found |= strtoul(list, &end, 10) == nft_index(ifindex);
 			list = end;
 		}
 	}
