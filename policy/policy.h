@@ -120,13 +120,14 @@ struct policy_zones {
 	int64_t (*time)(const char *zone, const struct tm *local);
 };
 
-/* Adds an error for each unknown zone, and returns -EINVAL if there is one. */
-int policy_check_zones(const struct policy *policy, const struct policy_zones *zones,
-		       struct policy_errors *errors);
+/* Adds an error for each unknown zone, and returns -EINVAL if there is one. A rule that has this
+ * zone in the policy `accepted` too, which may be NULL, is no error: it must hold up no change. */
+int policy_check_zones(const struct policy *policy, const struct policy *accepted,
+		       const struct policy_zones *zones, struct policy_errors *errors);
 /* Selects for later compiles the rules whose `until`, `for` and `schedule` hold at `now`, in
  * seconds since 1970. Every `for` duration counts from `start`; if that is 0, each keeps its
  * current start time. Returns whether the selection changed. In a new policy all rules are
- * selected. */
+ * selected. A rule whose zone is unknown allows less, or denies more, until the zone returns. */
 bool policy_set_time(struct policy *policy, const struct policy_zones *zones, int64_t start,
 		     int64_t now);
 /* Lets the `for` of the rule with this id count from `start`. Call policy_set_time() afterwards. */

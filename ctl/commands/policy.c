@@ -151,7 +151,7 @@ static bool has_own_errors(const struct invocation *call, const json_t *argument
 	if (!json_object_get(arguments, "files") ||
 	    record_decode(policy_bundle, arguments, &arena, &bundle) < 0)
 		return false;
-	bundle_parse(&bundle, &policy, &errors);
+	bundle_parse_texts(&bundle, &policy, &errors);
 	print_policy_errors(&errors, call->json);
 	return errors.nr;
 }

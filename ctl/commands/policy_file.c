@@ -3,7 +3,6 @@
 #include <fcntl.h>
 
 #include "ctl/cli/value.h"
-#include "libdfw/model/policy/zones.h"
 #include "ops/policy/policy.h"
 #include "ctl/cli/error_output.h"
 #include "ctl/cli/output.h"
@@ -88,8 +87,6 @@ enum exit_status bundle_read(struct arena *arena, const char *file,
 	if (check_utf8(file))
 		return input_error("FILE: '%s' is not UTF-8 text", file);
 	r = policy_parse(&reader, file, &policy, &errors);
-	if (r == 0)
-		r = policy_check_zones(policy, &host_zones, &errors);
 	if (r < 0 && r != -EINVAL)
 		return command_error("%s: %s", file, strerror(-r));
 	print_policy_errors(&errors, json);

@@ -127,8 +127,8 @@ enum dfw_vport_flag {
 	DFW_VPORT_HOST = 1 << 19,
 	/* DNS queries are restricted to the names that its rules allow */
 	DFW_VPORT_GUARDS_DNS = 1 << 20,
-	DFW_VPORT_DENIES_NAMES = 1 << 22, /* a rule drops or rejects by host name */
-	DFW_VPORT_HAS_RESOLVER = 1 << 23, /* a rule names a trusted DNS resolver */
+	DFW_VPORT_NEEDS_RESOLVER = 1 << 22, /* an operator's rule uses host names */
+	DFW_VPORT_HAS_RESOLVER = 1 << 23,   /* a rule names a trusted DNS resolver */
 	/* On a macvtap or for the host: dfw_out runs at the egress, and dfw_in at the ingress. */
 	DFW_VPORT_REVERSED = 1 << 24,
 	DFW_VPORT_CAPTURED = 1 << 25,  /* `captures` is not 0, so all packets take the slow path */

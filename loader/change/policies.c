@@ -187,7 +187,8 @@ static int parse_next(struct policies *policies, const struct policy_generation 
 	*policy = TAKE_PTR(policies->parsed.policy);
 	forget_parsed(policies);
 	*errors = (struct policy_errors){};
-	return dated_policy_complete(texts, *policy, errors);
+	dated_policy_complete(texts, *policy);
+	return 0;
 }
 
 /* Parses a generation that must become active, even if that closes a follower's part. */
@@ -258,7 +259,7 @@ static int parse_update(struct policies *policies, struct arena *arena,
 			const struct policy_update *update, struct policy_generation *next,
 			struct policy **policy, struct policy_errors *errors)
 {
-	const int r = parse_next(policies, next, policy, errors);
+	int r = parse_next(policies, next, policy, errors);
 
 	if (r < 0)
 		return r;
@@ -269,6 +270,10 @@ static int parse_update(struct policies *policies, struct arena *arena,
 	    policy_new_fault(policies->realised->policy, *policy))
 		return fail_invalid("the change collides with the rest of the policy");
 	policy_inherit_ids(*policy, policies->realised->policy);
+	if (change_brings_new_texts(update->author.cause.kind))
+		r = policy_check_zones(*policy, policies->realised->policy, &host_zones, errors);
+	if (r < 0)
+		return r;
 	next->policy.ids = policy_displaced_ids(arena, *policy);
 	settle_starts(policies, arena, next, *policy);
 	return change_gate_policy(policies->realised, update, *policy);
@@ -351,6 +356,10 @@ static int admit_timed_rules(struct realised *realised, struct policy *policy, b
 
 int policies_admit(struct realised *realised, struct policy *policy, struct policy_errors *errors)
 {
+	const int r = policy_check_zones(policy, realised->policy, &host_zones, errors);
+
+	if (r < 0)
+		return r;
 	return admit_timed_rules(realised, policy, false, NULL, errors);
 }
 

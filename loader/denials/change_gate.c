@@ -20,13 +20,6 @@ int change_gate(const struct vport_editor *editor, const struct proposed_change 
 	return void_denials_check_members(editor->realised, change);
 }
 
-/* The other kinds bring texts that were in force before. */
-static bool brings_new_texts(enum change_kind kind)
-{
-	return change_is_of_file(kind) || kind == CHANGE_EDIT || kind == CHANGE_RULE_ADD ||
-	       kind == CHANGE_RULE_DEL;
-}
-
 int change_gate_policy(const struct realised *realised, const struct policy_update *update,
 		       const struct policy *policy)
 {
@@ -34,7 +27,7 @@ int change_gate_policy(const struct realised *realised, const struct policy_upda
 	struct rule_pairs pairs;
 	int r = 0;
 
-	if (!realised->policy || !brings_new_texts(update->author.cause.kind))
+	if (!realised->policy || !change_brings_new_texts(update->author.cause.kind))
 		return 0;
 	pairs = rule_pairs_find(&arena, realised->policy, policy);
 	if (!update->allow_lost_denial)

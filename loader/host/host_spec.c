@@ -174,24 +174,45 @@ int follow_host(const struct vport_editor *editor, struct vport_spec *spec)
 
 /* ---- Changes --------------------------------------------------------------------------------- */
 
-static int check_host_device(const struct vports *vports, const char *name)
+/* Returns why a host's vport cannot work on the device, or nullptr. It need not exist yet. */
+static const char *device_fault(const struct vports *vports, struct arena *arena, const char *name)
 {
 	struct link_event link, master;
 	const bool exists = links_find(name, &link) == 0;
 
 	if (exists && link.on != LINK_ALONE)
-		return fail(
-			-EINVAL,
-			"dev: %s is a port of %s; name the device that has the host's addresses",
+		return arena_printf(
+			arena, "%s is a port of %s; name the device that has the host's addresses",
 			name, links_get(link.master, &master) == 0 ? master.name : "another");
 	if (uplinks_find(vports->uplinks, name))
-		return fail(-EINVAL,
-			    "dev: %s is an uplink, which has no effect outside a bridge; remove it "
-			    "with `dfwctl uplink del %s`, or from dfwd's configuration",
-			    name, name);
+		return arena_printf(
+			arena,
+			"%s is an uplink, which has no effect outside a bridge; remove it "
+			"with `dfwctl uplink del %s`, or from dfwd's configuration",
+			name, name);
 	if (exists && link_shows_guest(&link))
-		return fail(-EINVAL, "dev: %s leads to a VM", name);
+		return arena_printf(arena, "%s leads to a VM", name);
+	return nullptr;
+}
+
+static int check_host_device(const struct vports *vports, const char *name)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *fault = device_fault(vports, &arena, name);
+
+	if (fault)
+		return fail(-EINVAL, "dev: %s", fault);
 	return 0;
+}
+
+const char *host_spec_fault(const struct vports *vports, struct arena *arena,
+			    const struct vport_spec *spec)
+{
+	if (!spec_is_host(spec) || spec_has_all_devices(spec))
+		return nullptr;
+	if (!links_index(spec->dev))
+		return arena_printf(arena, "its device %s does not exist", spec->dev);
+	return device_fault(vports, arena, spec->dev);
 }
 
 static int check_host_spec(const struct vport_spec *spec)

@@ -6,13 +6,19 @@
 
 /* Completes the settings of a vport that filters the host's own traffic; see own_host.h. */
 
+struct arena;
 struct vport_editor;
 struct vport_spec;
+struct vports;
 
 /* Checks the settings of any vport that is to be added, or to replace `old`, and sets its deadline
  * for a confirmation. A host's vport also gets its addresses and its tag. Returns 0 or fail(). */
 int host_spec_prepare(const struct vport_editor *editor, const struct vport_spec *old,
 		      struct vport_spec *spec);
+/* Returns why a host's vport protects nothing on its device now. Otherwise, and for any other
+ * vport, returns nullptr. */
+const char *host_spec_fault(const struct vports *vports, struct arena *arena,
+			    const struct vport_spec *spec);
 /* Gives the spec the present MAC and addresses of its device, and its tag. An address that the
  * device has lost stays for a minute, unless another vport takes it. Returns 0 or fail(). */
 int follow_host(const struct vport_editor *editor, struct vport_spec *spec);

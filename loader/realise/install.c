@@ -359,15 +359,14 @@ static void fill_vport_prefixes(const struct revision *revision, size_t of,
 }
 
 /* A tenant's rules do not count: it is warned itself if they have no effect. */
-static bool denies_by_name(const struct policy *policy, const struct installed_vport *vport)
+static bool needs_resolver(const struct policy *policy, const struct installed_vport *vport)
 {
 	if (!(vport->config.flags & DFW_VPORT_NAMES))
 		return false;
 	for (uint32_t i = 0; i < vport->config.hits_count; i++) {
 		const struct rule *rule = policy_rule_by_id(policy, vport->rules[i].rule);
 
-		if (rule && rule->names && rule->action != DFW_ACTION_ALLOW &&
-		    !rule->tier->has_part)
+		if (rule && rule->names && !rule->tier->has_part)
 			return true;
 	}
 	return false;
@@ -487,8 +486,8 @@ static int fill_config(struct revision *revision, size_t i, const struct dfw_vpo
 				       revision->of_vport[i], installed);
 	if (r < 0)
 		return fail_errno(r, "vport %s", spec->name);
-	if (denies_by_name(revision->policy, installed))
-		config->flags |= DFW_VPORT_DENIES_NAMES;
+	if (needs_resolver(revision->policy, installed))
+		config->flags |= DFW_VPORT_NEEDS_RESOLVER;
 	fill_steering(revision, spec, active, installed);
 	/* Record the version (generation) of the policy that last changed the vport's rules, for
 	 * the setting `on-change kill`, which ends older flows. Changes that come from a schedule

@@ -54,7 +54,7 @@ static int future_config(const struct staged_tables *tables, const struct vport 
 
 	future.config.flags &=
 		~(uint32_t)(DFW_VPORT_EXPECTS | DFW_VPORT_NAMES | DFW_VPORT_GUARDS_DNS |
-			    DFW_VPORT_HAS_RESOLVER | DFW_VPORT_DENIES_NAMES);
+			    DFW_VPORT_HAS_RESOLVER | DFW_VPORT_NEEDS_RESOLVER);
 	future.config.hits_count = 0;
 	spec_take_profile(vport->spec, &tables->of_slot[vport->slot]->profile, &future.config);
 	r = install_fill_rules(tables->compiled, tables->rulesets, tables->of_slot[vport->slot],

@@ -562,21 +562,22 @@ struct steering_status_list steering_status(const struct steering *steering, str
 }
 
 struct string_map steering_exceptions(const struct steering *steering, const struct policy *policy,
-				      struct arena *arena)
+				      uint32_t clause, struct arena *arena)
 {
 	struct string_map reasons = {};
 
 	for (size_t i = 0; i < steering->vports->nr; i++) {
 		const struct vport *vport = steering->vports->list[i];
-		const char *name = vport->spec->name;
+		const char *why = nullptr;
 
-		if (vport->config.flags & DFW_VPORT_STEERED && !vport->config.steering_tag)
-			*list_push(arena, &reasons) =
-				(struct string_entry){name, "other vports have all VLAN tags"};
-		if (spec_is_host(vport->spec) &&
-		    steering_clauses(steering, policy, vport->rules, vport->config.hits_count))
-			*list_push(arena, &reasons) =
-				(struct string_entry){name, "it is the host's own vport"};
+		if (spec_is_host(vport->spec))
+			why = "it is the host's own vport";
+		else if (vport->config.flags & DFW_VPORT_STEERED && !vport->config.steering_tag)
+			why = "other vports have all VLAN tags";
+		if (why &&
+		    steering_clauses(steering, policy, vport->rules, vport->config.hits_count) &
+			    clause)
+			*list_push(arena, &reasons) = (struct string_entry){vport->spec->name, why};
 	}
 	return reasons;
 }

@@ -77,8 +77,8 @@ int steering_check_arrival(const struct steering *steering, const struct policy 
 
 /* Reads the state of the mirrors and the inspectors from the kernel. */
 struct steering_status_list steering_status(const struct steering *steering, struct arena *arena);
-/* Returns, by vport, why the clauses of its rules have no effect. */
+/* Returns, by vport, why a clause of its rules, such as DFW_STEERING_MIRRORS, has no effect. */
 struct string_map steering_exceptions(const struct steering *steering, const struct policy *policy,
-				      struct arena *arena);
+				      uint32_t clause, struct arena *arena);
 
 #endif

@@ -13,6 +13,7 @@
 #include "loader/serve/dfwd.h"
 #include "common/base/file.h"
 #include "loader/change/covered_vports.h"
+#include "loader/host/host_spec.h"
 #include "loader/host/lockout.h"
 #include "loader/learn/refusals.h"
 #include "loader/outside/machines.h"
@@ -25,6 +26,7 @@
 #include "policy/analyse/unaddressed.h"
 #include "policy/language/model.h"
 #include "loader/serve/flow_usage.h"
+#include "loader/serve/other_firewalls.h"
 #include "loader/serve/request.h"
 #include "ops/rpc/sandbox_report.h"
 #include "loader/vms/vm_notices.h"
@@ -172,6 +174,37 @@ static struct string_map list_without_policy(const struct vports *vports, struct
 	return list;
 }
 
+static struct string_map list_lost_zones(const struct policy *policy, struct arena *arena)
+{
+	struct string_map list = {};
+
+	for (size_t i = 0; policy && policy->timed && i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (!rule->times || !rule->times->lost_zone || rule->disabled ||
+		    rule_end(rule) <= policy->now)
+			continue;
+		*list_push(arena, &list) = (struct string_entry){
+			arena_printf(arena, "%s/%s", rule->tier->name, rule->name),
+			arena_strdup(arena, rule->times->lost_zone)};
+	}
+	return list;
+}
+
+static struct string_map list_open_hosts(const struct vports *vports, struct arena *arena)
+{
+	struct string_map list = {};
+
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+		const char *fault = host_spec_fault(vports, arena, vport->spec);
+
+		if (fault && !dfw_vport_monitors(&vport->config, monotonic_ns()))
+			*list_push(arena, &list) = (struct string_entry){vport->spec->name, fault};
+	}
+	return list;
+}
+
 static bool filters_own_host(const struct vports *vports)
 {
 	for (size_t i = 0; i < vports->nr; i++)
@@ -249,8 +282,14 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.dfwsyncd = d->cluster.link.fd >= 0,
 		.feeds = feeds_status(d->instance.name, arena),
 		.steering = steering_status(&realised->steering, arena),
-		.not_steered = steering_exceptions(&realised->steering, realised->policy, arena),
+		.not_steered = steering_exceptions(&realised->steering, realised->policy,
+						   DFW_STEERING_MIRRORS, arena),
+		.not_inspected = steering_exceptions(&realised->steering, realised->policy,
+						     DFW_STEERING_INSPECTS, arena),
 		.inexact_at_boot = host->rules && host->inexact_rule[0] ? host->inexact_rule : NULL,
+		.lost_zones = list_lost_zones(realised->policy, arena),
+		.open_hosts = list_open_hosts(&d->vports, arena),
+		.other_firewall = other_firewalls_dropping(&d->vports, arena),
 		.node_open = node_is_open(d, arena),
 		.br_netfilter = proxmox_left_br_netfilter() &&
 				follower_has_all_rules(d->instance.name, arena, PVE_FOLLOWER),

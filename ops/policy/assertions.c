@@ -3,7 +3,6 @@
 #include "ops/policy/assertions.h"
 #include "policy/language/text_write.h"
 #include "ops/policy/preflight.h"
-#include "libdfw/model/policy/zones.h"
 
 const char *assertion_result_text(struct arena *arena, const struct assertion_result *result)
 {
@@ -29,13 +28,11 @@ static struct assertion_result_list test_on_hosts(const char *instance, struct a
 	const struct dfw_context context = {.instance = instance, .reply = reply};
 	const struct policy_bundle own = bundle_of_operator(arena, &texts->bundle);
 	const struct policy *policy = parse_cache_get(arena, cache, &own)->policy;
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	struct assertion_result_list results = {}, unknown = {};
 	const char *why;
 	int r;
 
-	if (!policy || !policy->assertions.nr ||
-	    policy_check_zones(policy, &host_zones, &errors) < 0)
+	if (!policy || !policy->assertions.nr)
 		return results;
 	r = policy_test_in_passing(&context, arena, texts, cache, &results);
 	if (r == 0)

@@ -193,8 +193,11 @@ static int read_side(const struct dfw_context *context, const struct inventory *
 		     const struct dated_policy *texts, struct policy_pair *pair, int side)
 {
 	_cleanup_(policy_errors_free) struct policy_errors errors = {};
-	const int r = dated_policy_parse(texts, &pair->policies[side], &errors);
+	int r = dated_policy_parse(texts, &pair->policies[side], &errors);
 
+	if (r == 0 && side == SIDE_AFTER)
+		r = policy_check_zones(pair->policies[side], pair->policies[SIDE_BEFORE],
+				       &host_zones, &errors);
 	if (r < 0)
 		return analysis_report_errors(context, r, &errors);
 	if (side == SIDE_AFTER)
@@ -797,18 +800,16 @@ static bool asserts_denial(const struct policy *policy)
 static int parse_variant(const struct dfw_context *context, struct proof_inputs *inputs,
 			 const struct dated_policy *texts, struct policy **policy)
 {
-	_cleanup_(policy_errors_free) struct policy_errors errors = {};
 	const struct parsed_texts *parsed;
 	struct policy_bundle bundle;
-	int r;
 
 	record_copy(policy_bundle, inputs->cache_arena, &bundle, &texts->bundle);
 	parsed = parse_cache_get(inputs->cache_arena, inputs->cache, &bundle);
 	if (parsed->r < 0)
 		return analysis_report_errors(context, parsed->r, &parsed->errors);
 	*policy = parsed->policy;
-	r = dated_policy_complete(texts, *policy, &errors);
-	return analysis_report_errors(context, r, &errors);
+	dated_policy_complete(texts, *policy);
+	return 0;
 }
 
 /* A packet's ends may be on hosts with different followers' parts, so all variants are analysed

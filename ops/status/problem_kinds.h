@@ -23,7 +23,7 @@
 	X(TIER_CLOSED, "tier-closed", true, \
 	  "A tier does not compile, so its vports drop everything.", \
 	  "make the tier smaller: see `dfwctl quota TIER`, and QUOTAS in dfw-policy(5)") \
-	X(PART_CLOSED, "part-closed", false, \
+	X(PART_CLOSED, "part-closed", true, \
 	  "A tenant's rules do not compile, so its vports drop everything.", \
 	  "its tenant must correct it; see `dfwctl policy edit TIER` and `dfwctl quota TIER`") \
 	X(ASSERTION_BROKEN, "assertion-broken", true, \
@@ -52,10 +52,22 @@
 	X(VPORT_OPEN, "vport-open", true, \
 	  "The device of a vport is not filtered.", \
 	  "remove the cause: see OPEN VPORTS in dfwctl-vport(8)") \
+	X(HOST_OPEN, "host-open", true, \
+	  "A host's own vport has lost its device, and protects nothing.", \
+	  "name the right device with `dfwctl vport set VPORT --dev DEVICE`, or delete the vport") \
+	X(VPORT_CLOSED, "vport-closed", true, \
+	  "A vport drops everything, since dfwd cannot filter its device.", \
+	  "`dfwctl vport show VPORT` and dfwd's log say why") \
+	X(ADDRESS_BLOCKED, "address-blocked", true, \
+	  "A block covers the address of a VM.", \
+	  "end it with `dfwctl unblock ADDRESS`; `dfwctl quarantine` cuts a VM off on purpose") \
 	X(VPORT_BLOCKED, "vport-blocked", false, \
-	  "A vport drops everything.", \
-	  "`dfwctl vport show VPORT` and dfwd's log say why; `dfwctl migrate status VPORT` " \
-	  "shows a migration") \
+	  "A vport drops everything until its VM has migrated.", \
+	  "`dfwctl migrate status VPORT` shows the migration") \
+	X(ZONE_MISSING, "zone-missing", true, \
+	  "The host lacks a rule's time zone, so the rule denies more or allows less.", \
+	  "install tzdata, and tzdata-legacy for old names such as US/Eastern; or write the " \
+	  "zone's current name") \
 	X(NO_POLICY, "no-policy", true, \
 	  "A running VM has no rules, and so no connections.", \
 	  "run `dfwctl policy apply FILE`, with the vport's profile in it; in a cluster, see why " \
@@ -83,7 +95,7 @@
 	X(NEAR_FLOW_LIMIT, "near-flow-limit", false, \
 	  "A vport's flow table is at least 80 percent full.", \
 	  "raise `max-flows` in its profile, which takes effect at once") \
-	X(HALF_OPEN_LIMIT, "half-open-limit", false, \
+	X(HALF_OPEN_LIMIT, "half-open-limit", true, \
 	  "A vport has too many unanswered connections, and drops replies.", \
 	  "raise `max-half-open` in its profile; or look for a scan or a flood with `dfwctl flow " \
 	  "list --vport VPORT`") \
@@ -106,7 +118,7 @@
 	  "A vport is in monitor mode, and drops nothing.", \
 	  "check `dfwctl vport readiness`, and end monitor mode with `dfwctl vport set VPORT " \
 	  "--mode enforce --confirm 10m`") \
-	X(HOST_BLOCKED, "host-blocked", false, \
+	X(HOST_BLOCKED, "host-blocked", true, \
 	  "A block covers the address of one of dfw's hosts.", \
 	  "end the block with `dfwctl unblock ADDRESS`, and exempt the hosts in its source, such " \
 	  "as fail2ban's ignoreip") \
@@ -114,11 +126,11 @@
 	  "Rules with host names have no effect without a trusted resolver.", \
 	  "write `allow out to ADDRESS service dns` in a tier without applied-to; see Trusted " \
 	  "resolvers in dfw-policy(5)") \
-	X(RULE_GAP, "rule-gap", false, \
+	X(RULE_GAP, "rule-gap", true, \
 	  "Rules by group miss some addresses of a vport.", \
 	  "name the addresses in the policy, and remove the prefix from the vport; see " \
 	  "NETWORKS in dfwctl-vport(8)") \
-	X(NO_ADDRESS, "no-address", false, \
+	X(NO_ADDRESS, "no-address", true, \
 	  "A denial cannot match a VM until its address is known.", \
 	  "configure its address on its platform or by `dfwctl vport set VPORT --ip ADDRESS`; " \
 	  "with learn-addresses, it is enough that the VM uses it") \
@@ -130,7 +142,7 @@
 	  "A VM has just been refused an address; after 30 s that is an error.", \
 	  "change the address in one of the two machines; give it to both by --shared-ip if they " \
 	  "share it, or put them into separate networks") \
-	X(ADDRESS_LIMIT, "address-limit", false, \
+	X(ADDRESS_LIMIT, "address-limit", true, \
 	  "A VM uses more addresses than its vport may learn.", \
 	  "raise `max-learned` in its profile, or give it a prefix by `dfwctl vport set VPORT " \
 	  "--ip +PREFIX`") \
@@ -150,7 +162,7 @@
 	  "The IPS of a rule with `inspect` is not available.", \
 	  "start dfw-inspector@NAME and the IPS; until then its flows are dropped, or with `fail " \
 	  "open` pass uninspected") \
-	X(INSPECTOR_BUSY, "inspector-busy", false, \
+	X(INSPECTOR_BUSY, "inspector-busy", true, \
 	  "A vport exceeds its share of an IPS, and drops packets.", \
 	  "inspect less of its traffic, or give it an inspector of its own; `dfwctl drops` shows " \
 	  "the packets") \
@@ -161,14 +173,17 @@
 	  "The copies of a rule with `mirror` are lost.", \
 	  "start dfw-mirror@NAME or make the device, and start the IDS; no guest is affected") \
 	X(NOT_STEERED, "not-steered", false, \
-	  "A vport's packets are neither mirrored nor inspected.", \
-	  "let the rules with `mirror` or `inspect` apply to fewer vports; see dfw-policy(5)") \
+	  "A rule with `mirror` has no effect at a vport.", \
+	  "let such rules apply to fewer vports; see STEERING in dfw-policy(5)") \
+	X(NOT_INSPECTED, "not-inspected", true, \
+	  "The packets of a rule with `inspect` do not reach the IPS.", \
+	  "let such rules apply to fewer vports; see STEERING in dfw-policy(5)") \
 	X(UNGUARDED, "unguarded", false, \
 	  "A guest's device has no vport, so no rule applies to it.", \
 	  "add a vport, or block such devices with `dfwctl bridge guard`") \
-	X(GUARD, "guard", false, \
+	X(GUARD, "guard", true, \
 	  "A guard is missing, or blocks a device of the host.", \
-	  "correct the guard or its --trust: see dfwctl-guard(8)") \
+	  "do what the message says, or see dfwctl-guard(8)") \
 	X(GUARD_GAP, "guard-gap", false, \
 	  "During a boot, the host denies more than its policy does.", \
 	  "list operators' addresses in `management`") \
@@ -283,6 +298,10 @@
 	  "br_netfilter is on without need, and slows bridges down.", \
 	  "`dfw-follow proxmox --setup` turns it off, or names a rule that may need it; if that " \
 	  "rule need not see bridged frames, set net.bridge.bridge-nf-call-* to 0 with sysctl") \
+	X(OTHER_FIREWALL, "other-firewall", false, \
+	  "Another firewall, such as Docker's, may drop the frames that dfw passes.", \
+	  "accept them there, as by `iptables -I FORWARD -i BRIDGE -o BRIDGE -j ACCEPT`, or set " \
+	  "net.bridge.bridge-nf-call-* to 0 if nothing needs br_netfilter") \
 	X(FOLLOWER_DOWN, "follower-down", true, \
 	  "dfw-follow does not run, so a platform's changes do not arrive.", \
 	  "start it: `systemctl start dfw-follow@PLATFORM`; or end it for good with `dfw-follow " \

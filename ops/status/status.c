@@ -43,11 +43,12 @@ struct status_reader {
 	struct host_status *status;
 };
 
-/* Whether the vport denies by host name, but has no trusted DNS resolver. No name then resolves to
- * an address, so those rules block nothing. */
+/* Whether the vport has rules with host names, but no trusted DNS resolver. No name then resolves
+ * to an address, so those rules match nothing. */
 static bool lacks_resolver(const struct dfw_vport_config *config)
 {
-	return config->flags & DFW_VPORT_DENIES_NAMES && !(config->flags & DFW_VPORT_HAS_RESOLVER);
+	return config->flags & DFW_VPORT_NEEDS_RESOLVER &&
+	       !(config->flags & DFW_VPORT_HAS_RESOLVER);
 }
 
 static int count_device(const struct shown_vport *vport, void *data)

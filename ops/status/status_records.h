@@ -185,10 +185,18 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  "true: the kernel hides the offload metadata of frames")                                 \
 	F(steering_status_list, steering, VIEWER, "the policy's mirrors and inspectors",           \
 	  .omit_empty = true)                                                                      \
-	F(string_map, not_steered, VIEWER, "by vport: why `mirror` and `inspect` fail there",      \
+	F(string_map, not_steered, VIEWER, "by vport: why `mirror` fails there",                   \
+	  .omit_empty = true)                                                                      \
+	F(string_map, not_inspected, VIEWER, "by vport: why `inspect` fails there",                \
 	  .omit_empty = true)                                                                      \
 	F(optional_string, inexact_at_boot, VIEWER,                                                \
 	  "a rule that denies more until dfwd has started", .omit_empty = true)                    \
+	F(string_map, lost_zones, VIEWER, "by rule: its time zone, which the host lacks",          \
+	  .omit_empty = true)                                                                      \
+	F(optional_string, other_firewall, VIEWER, "a chain of it that drops bridged frames",      \
+	  .omit_empty = true)                                                                      \
+	F(string_map, open_hosts, VIEWER, "by vport of this host itself: why it protects nothing", \
+	  .omit_empty = true)                                                                      \
 	F(feed_status_list, feeds, VIEWER, "the address feeds", .omit_empty = true)                \
 	F(boolean, node_open, VIEWER, "only on a node of Proxmox VE that no firewall filters",     \
 	  .omit_empty = true)                                                                      \
@@ -308,7 +316,7 @@ ENUM_DECLARE(cluster_membership);
 	F(host_protection_list, host_vports, VIEWER,                                               \
 	  "the vports that filter the host's own packets")                                         \
 	F(string_list, without_resolver, VIEWER,                                                   \
-	  "the names of this host's vports that deny by host name, but have no resolver")          \
+	  "the names of this host's vports whose rules have host names, but no resolver")          \
 	F(rule_gap_list, rule_gaps, VIEWER,                                                        \
 	  "the limits that make rules inexact at this host's vports")                              \
 	F(followed_platform_list, followers, VIEWER, "the followed platforms, see dfw-follow(8)")  \

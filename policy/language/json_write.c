@@ -148,7 +148,7 @@ static struct form_rule rule_form(struct arena *arena, const struct rule *rule)
 {
 	struct form_rule form = {
 		.name = rule->name,
-		.action = rule->action,
+		.action = rule_written_action(rule),
 		.direction = rule->direction,
 		.service = items_form(arena, &rule->services),
 		.server_name = rule->server_name,

@@ -277,6 +277,10 @@ struct hours {
 	uint16_t to;   /* the end, exclusive; if it is not after `from`, it is on the next day */
 };
 
+struct hours_list {
+	LIST_OF(struct hours);
+};
+
 /* The times of a rule. All given conditions must hold. The texts are verbatim from the policy. */
 struct rule_times {
 	const char *until_text;
@@ -288,7 +292,12 @@ struct rule_times {
 	int64_t end;   /* when the rule expires by `for` or `until`; set by policy_set_time() */
 	const char *schedule_text;
 	const char *schedule_zone;
-	LIST_OF(struct hours) schedule;
+	struct hours_list schedule;
+	/* While the host lacks one of these zones, policy_set_time() replaces the schedule and the
+	 * action by safe ones. It keeps here what the policy says. */
+	const char *lost_zone;
+	struct hours_list written_schedule;
+	bool is_written_as_pass;
 };
 
 enum rule_direction {
@@ -353,6 +362,14 @@ struct rule {
 static inline bool rule_denies(const struct rule *rule)
 {
 	return rule->action == DFW_ACTION_DROP || rule->action == DFW_ACTION_REJECT;
+}
+
+/* The action in the policy's text, see struct rule_times. */
+static inline enum dfw_action rule_written_action(const struct rule *rule)
+{
+	if (rule->times && rule->times->is_written_as_pass)
+		return DFW_ACTION_PASS;
+	return rule->action;
 }
 
 /* Whether the list is `0.0.0.0/0, ::/0`. */

@@ -268,7 +268,7 @@ static void write_compared_keys(FILE *out, const char *clause, const struct tag_
 
 static void write_rule(FILE *out, const struct rule *rule)
 {
-	fputs(word_name(action_words, rule->action), out);
+	fputs(word_name(action_words, rule_written_action(rule)), out);
 	if (rule->direction != RULE_BOTH)
 		fputs(rule->direction == RULE_IN ? " in" : " out", out);
 	write_operands(out, "from", &rule->from);

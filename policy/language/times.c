@@ -12,6 +12,10 @@
 #define DAY_MINUTES   (24 * 60)
 #define LONGEST_TEXT  256
 
+/* How far the clocks of any zone are ahead of UTC, and behind it. */
+constexpr int64_t MOST_AHEAD_S = 14 * 3600;
+constexpr int64_t MOST_BEHIND_S = 12 * 3600;
+
 static const struct word day_words[] = {{"sun", 0}, {"mon", 1}, {"tue", 2}, {"wed", 3},
 					{"thu", 4}, {"fri", 5}, {"sat", 6}, {NULL, 0}};
 
@@ -311,13 +315,86 @@ const char *utc_text(int64_t time, char text[UTC_TEXT_LEN])
 	return text;
 }
 
-static bool holds_now(struct policy *policy, struct rule_times *times)
+/* Returns a zone of the rule that the host lacks, or nullptr. */
+static const char *find_lost_zone(const struct rule_times *times, const struct policy_zones *zones)
 {
+	if (times->schedule_zone && !zones->known(times->schedule_zone))
+		return times->schedule_zone;
+	if (times->until_zone && !zones->known(times->until_zone))
+		return times->until_zone;
+	return nullptr;
+}
+
+/* Returns when `until` ends the rule. Without its zone, a denial ends as late as it could anywhere,
+ * and any other rule as early. */
+static int64_t until_time(const struct policy *policy, const struct rule *rule)
+{
+	const struct rule_times *times = rule->times;
+
+	if (!times->lost_zone || policy->zones->known(times->until_zone))
+		return policy->zones->time(times->until_zone, &times->until);
+	if (rule_denies(rule))
+		return policy->zones->time("UTC", &times->until) + MOST_BEHIND_S;
+	return policy->zones->time("UTC", &times->until) - MOST_AHEAD_S;
+}
+
+static bool precedes_allowance(const struct rule *rule)
+{
+	list_for_each (other, &rule->tier->rules)
+		if ((*other)->order > rule->order && (*other)->action == DFW_ACTION_ALLOW)
+			return true;
+	return false;
+}
+
+/* Gives a rule whose zone is lost its safe meaning: a scheduled denial always holds, and any other
+ * scheduled rule never does. A packet that should perhaps have left the tier by `pass` must not
+ * meet a later allowance, so that rule then drops it. */
+static void replace_by_safe_rule(const struct policy *policy, struct rule *rule)
+{
+	static struct hours never;
+	struct rule_times *times = rule->times;
+	const bool lacks_hours =
+		times->schedule_zone && !policy->zones->known(times->schedule_zone);
+
+	if (rule->action == DFW_ACTION_PASS && precedes_allowance(rule) &&
+	    (lacks_hours || policy->now >= until_time(policy, rule))) {
+		rule->action = DFW_ACTION_DROP;
+		times->is_written_as_pass = true;
+	}
+	times->written_schedule = times->schedule;
+	if (lacks_hours)
+		times->schedule =
+			(struct hours_list){.items = &never, .nr = rule_denies(rule) ? 0 : 1};
+}
+
+/* Follows the loss or the return of a rule's zone. Returns whether the rule has changed. */
+static bool follow_zones(struct policy *policy, struct rule *rule)
+{
+	struct rule_times *times = rule->times;
+	const char *was_lost = times->lost_zone;
+	const enum dfw_action previous_action = rule->action;
+
+	if (was_lost) {
+		rule->action = rule_written_action(rule);
+		times->is_written_as_pass = false;
+		times->schedule = times->written_schedule;
+	}
+	times->lost_zone = find_lost_zone(times, policy->zones);
+	if (times->lost_zone) {
+		replace_by_safe_rule(policy, rule);
+		policy->next = sooner_of(policy->next, policy->now - policy->now % 60 + 60);
+	}
+	return times->lost_zone != was_lost || rule->action != previous_action;
+}
+
+static bool holds_now(struct policy *policy, const struct rule *rule)
+{
+	struct rule_times *times = rule->times;
 	struct tm local;
 
 	times->end = INT64_MAX;
 	if (times->until_text)
-		times->end = policy->zones->time(times->until_zone, &times->until) ?: 1;
+		times->end = until_time(policy, rule) ?: 1;
 	if (times->for_text)
 		times->end = sooner_of(times->end,
 				       times->start + (int64_t)(times->for_ns / NS_PER_SECOND));
@@ -355,7 +432,8 @@ bool policy_set_time(struct policy *policy, const struct policy_zones *zones, in
 			continue;
 		if (start)
 			rule->times->start = start;
-		off = !holds_now(policy, rule->times);
+		changed |= follow_zones(policy, rule);
+		off = !holds_now(policy, rule);
 		dormant = off && now < rule->times->end;
 		changed |= off != rule->off || dormant != rule->dormant;
 		select_rule(rule, off, dormant);
@@ -408,19 +486,28 @@ int64_t policy_next_time(const struct policy *policy)
 	return INT64_MAX;
 }
 
-static void check_zone(const struct rule *rule, const char *zone, const struct policy_zones *zones,
-		       struct parser *parser)
+/* Whether `accepted` has the rule too, and depends on the same zone there. */
+static bool was_accepted(const struct policy *accepted, const struct rule *rule, const char *zone)
 {
-	if (zone && !zones->known(zone))
+	const struct rule *was = accepted ? policy_rule_by_id(accepted, rule->id) : nullptr;
+
+	return was && was->times &&
+	       (streq(was->times->schedule_zone, zone) || streq(was->times->until_zone, zone));
+}
+
+static void check_zone(const struct rule *rule, const char *zone, const struct policy *accepted,
+		       const struct policy_zones *zones, struct parser *parser)
+{
+	if (zone && !zones->known(zone) && !was_accepted(accepted, rule, zone))
 		parser_error(
 			parser, &rule->place,
 			"rule '%s': there is no time zone '%.80s' on this host; package tzdata "
-			"has them",
+			"has them, and tzdata-legacy the old names",
 			rule->name, zone);
 }
 
-int policy_check_zones(const struct policy *policy, const struct policy_zones *zones,
-		       struct policy_errors *errors)
+int policy_check_zones(const struct policy *policy, const struct policy *accepted,
+		       const struct policy_zones *zones, struct policy_errors *errors)
 {
 	struct parser parser = {.policy = (struct policy *)policy, .errors = errors};
 
@@ -429,8 +516,8 @@ int policy_check_zones(const struct policy *policy, const struct policy_zones *z
 
 		if (!rule->times)
 			continue;
-		check_zone(rule, rule->times->until_zone, zones, &parser);
-		check_zone(rule, rule->times->schedule_zone, zones, &parser);
+		check_zone(rule, rule->times->until_zone, accepted, zones, &parser);
+		check_zone(rule, rule->times->schedule_zone, accepted, zones, &parser);
 	}
 	if (errors->nr || errors->nr_unreported)
 		return -EINVAL;

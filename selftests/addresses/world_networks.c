@@ -129,7 +129,7 @@ static void test_tools(void)
 			   "--vlan 10,20 --network acme"));
 		CHECK(shows("-j status", "{'rule_gaps':[]}"));
 		CHECK(does("vport set gate --profile bare"));
-		CHECK(shows("status", "gate*overlaps its prefix 10.77.0.0/24"));
+		CHECK(fails("status", 1, "rule-gap*gate*overlaps its prefix 10.77.0.0/24"));
 		CHECK(does("vport set gate --ip 10.78.0.0/24 --network acme --network 20=beta"));
 		CHECK(shows("-j status", "{'rule_gaps':[]}"));
 	}

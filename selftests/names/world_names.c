@@ -131,7 +131,11 @@ static void test_resolvers(void)
 		}
 		CHECK(applies_all(ASK_ANY TRUST "no: drop out to fqdn c.test\n"));
 		CHECK(soon_shows("status", ""));
-		CHECK(applies_all(ASK_ANY REPO) && soon_shows("status", ""));
+	}
+	TEST("so is an allowance by name")
+	{
+		CHECK(applies_all(ASK_ANY REPO) && soon_ends_with("status", 1, "no-resolver*vm1"));
+		CHECK(applies_all(ASK_ANY TRUST REPO) && soon_shows("status", ""));
 	}
 	TEST("a rule that only names the resolver is neither shadowed nor redundant")
 	{

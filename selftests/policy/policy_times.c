@@ -29,7 +29,7 @@ static bool holds_since(const char *clauses, const char *begin, const char *now)
 
 	snprintf(source, sizeof(source), "tier t { a: allow in %s }", clauses);
 	policy = must_parse(source);
-	if (!policy || !CHECK(policy_check_zones(policy, &host_zones, &errors) == 0))
+	if (!policy || !CHECK(policy_check_zones(policy, NULL, &host_zones, &errors) == 0))
 		return false;
 	policy_set_time(policy, &host_zones, utc(begin), utc(now));
 	if (CHECK(policy_compile(policy, &vport, 1, &compiled, &errors) == 0)) {
@@ -240,6 +240,93 @@ static void test_all_hours(void)
 
 #define BERLIN "schedule \"mon-fri 08:00-18:00 Europe/Berlin\""
 
+/* ---- Lost zones ------------------------------------------------------------------------------ */
+
+static bool knows_only_utc(const char *zone)
+{
+	return streq(zone, "UTC");
+}
+
+/* Whether a packet that all rules match passes at that time. */
+static bool lets_pass(struct policy *policy, const struct policy_zones *zones, int64_t now)
+{
+	const struct tier *left = NULL;
+
+	policy_set_time(policy, zones, 0, now);
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (rule->off || rule->tier == left)
+			continue;
+		if (rule->action != DFW_ACTION_PASS)
+			return rule->action == DFW_ACTION_ALLOW;
+		left = rule->tier;
+	}
+	return false;
+}
+
+static struct policy *random_timed_policy(void)
+{
+	static const char *const actions[] = {"allow", "drop", "pass"};
+	static const char *const times[] = {
+		"",
+		"schedule \"fri 08:00-18:00 America/New_York\"",
+		"schedule \"10:00-20:00\" until \"2026-12-25 12:00 Pacific/Kiritimati\"",
+		"until \"2026-12-25 12:00 Etc/GMT+12\"",
+	};
+	_cleanup_arena_ struct arena arena = {};
+	const char *text = "";
+
+	for (int tier = 0; tier < 2; tier++) {
+		text = arena_printf(&arena, "%stier t%d {\n", text, tier);
+		for (int i = 0; i < 3; i++) {
+			const char *action = actions[random() % ARRAY_SIZE(actions)];
+
+			text = arena_printf(&arena, "%sr%d: %s in %s\n", text, i, action,
+					    times[random() % ARRAY_SIZE(times)]);
+		}
+		text = arena_printf(&arena, "%s}\n", text);
+	}
+	return must_parse(arena_printf(&arena, "%stier last { all: allow in }", text));
+}
+
+static void test_lost_zones(void)
+{
+	struct policy_zones lost = host_zones;
+
+	lost.known = knows_only_utc;
+	TEST("without its zones a policy passes no more, keeps its text, and recovers (seed 1)")
+	{
+		size_t nr_passed = 0;
+
+		srandom(1);
+		for (int round = 0; round < 200; round++) {
+			struct policy *policy = random_timed_policy();
+			_cleanup_free_ char *before = NULL, *after = NULL;
+
+			CHECK(policy_to_text(policy, &before) == 0);
+			for (int hour = -30; hour <= 30; hour += 5) {
+				const int64_t now = utc(FRIDAY) + hour * 3600;
+				const bool passes = lets_pass(policy, &host_zones, now);
+				const bool passes_in_doubt = lets_pass(policy, &lost, now);
+
+				CHECK(passes || !passes_in_doubt);
+				CHECK(lets_pass(policy, &host_zones, now) == passes);
+				if (passes_in_doubt)
+					nr_passed++;
+			}
+			policy_set_time(policy, &lost, 0, utc(FRIDAY));
+			CHECK(policy_to_text(policy, &after) == 0 && streq(before, after));
+			policy_free(policy);
+		}
+		CHECK(nr_passed > 500);
+	}
+	TEST("a folder of zones is no zone")
+	{
+		CHECK(host_zones.known("Europe/Berlin") && !host_zones.known("Europe"));
+	}
+}
+
 int main(void)
 {
 	TEST("until: a time of UTC, or of a zone, in summer and in winter")
@@ -314,6 +401,7 @@ int main(void)
 		policy_free(policy);
 	}
 	test_periods();
+	test_lost_zones();
 	test_all_hours();
 	return check_done();
 }

@@ -592,7 +592,7 @@ static void test_faults(void)
 		CHECK(writes(POLICY_FILE, site(1)));
 		CHECK(fails("policy apply " POLICY_FILE, 2, "tier acme*shared-peers*--force"));
 		CHECK(shows("policy rollback", "tier acme is closed") && all_open(1, 0, 0));
-		CHECK(soon_shows("status", "warning*part-closed") && dfwd_restarts() &&
+		CHECK(soon_ends_with("status", 1, "error*part-closed") && dfwd_restarts() &&
 		      until(sees_all));
 		CHECK(soon_shows("policy apply " POLICY_FILE, "generation"));
 		CHECK(enforces(site(2)) && owner_applies(BOLT, tier_text(BOLT, 2)) &&

@@ -152,21 +152,42 @@ static void test_clocks(void)
 	}
 }
 
+#define SCHEDULED SSH "r: allow in service tcp 24 schedule \"0:00-24:00 Europe/Berlin\"\n"
+
 static void test_zones(void)
 {
-	TEST("a policy that another host cannot read is refused, unless it is forced")
+	TEST("a time zone that another host lacks is refused, unless it is forced")
 	{
-		static const char text[] =
-			SSH "r: allow in service tcp 24 until \"2099-01-01 0:00 Europe/Berlin\"\n";
-
 		on(1);
 		world->no_zones = true;
-		CHECK(applies_as(text, "", 2, "nothing was changed*host h1*no time zone"));
+		CHECK(applies_as(SCHEDULED, "", 2, "nothing was changed*host h1*no time zone"));
 		CHECK(!is_open(0, 22));
-		CHECK(applies_as(text, "--force", 0, "warning: host h1*no time zone"));
-		CHECK(is_open(0, 22) && !is_open(1, 22));
+		CHECK(applies_as(SCHEDULED, "--force", 0, "warning: host h1*no time zone"));
+		CHECK(is_open(0, 24) && !is_open(1, 24));
+	}
+	TEST("that host loses only the rule, also in a restart, and fails the status")
+	{
+		on(1);
+		CHECK(soon_reaches(20, 2, 22, true) && dfwd_restarts());
+		CHECK(is_open(1, 22) && !is_open(1, 24));
+		on(0);
+	}
+	TEST("the writer can change other rules without the zone, but cannot use it anew")
+	{
+		world->no_zones = true;
+		CHECK(applies_everywhere(SCHEDULED "more: allow in service tcp 25\n") &&
+		      is_open(0, 25));
+		CHECK(applies_as(BASE "new: allow in schedule \"sat Europe/Berlin\"\n", "", 2,
+				 "no time zone"));
 		world->no_zones = false;
-		CHECK(soon_reaches(20, 2, 22, true));
+	}
+	TEST("the rule returns with its zone")
+	{
+		on(1);
+		world->no_zones = false;
+		passes_seconds(62);
+		CHECK(is_open(0, 24) && is_open(1, 24) && is_open(1, 25));
+		CHECK(dfwctl("status") >= 0 && !strstr(printed, "zone-missing"));
 	}
 }
 

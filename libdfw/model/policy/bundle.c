@@ -27,8 +27,8 @@ struct policy_bundle bundle_of_text(struct arena *arena, const char *name, const
 	return bundle;
 }
 
-static int parse_texts(const struct policy_bundle *bundle, const struct known_files *known,
-		       struct policy **policy, struct policy_errors *errors)
+int bundle_parse_changed(const struct policy_bundle *bundle, const struct known_files *known,
+			 struct policy **policy, struct policy_errors *errors)
 {
 	struct parse_job job = {.main = bundle->main, .known = known, .errors = errors};
 	_cleanup_arena_ struct arena arena = {};
@@ -49,23 +49,17 @@ static int parse_texts(const struct policy_bundle *bundle, const struct known_fi
 int bundle_parse_texts(const struct policy_bundle *bundle, struct policy **policy,
 		       struct policy_errors *errors)
 {
-	return parse_texts(bundle, NULL, policy, errors);
+	return bundle_parse_changed(bundle, NULL, policy, errors);
 }
 
 int bundle_parse(const struct policy_bundle *bundle, struct policy **policy,
 		 struct policy_errors *errors)
 {
-	return bundle_parse_changed(bundle, NULL, policy, errors);
-}
-
-int bundle_parse_changed(const struct policy_bundle *bundle, const struct known_files *known,
-			 struct policy **policy, struct policy_errors *errors)
-{
-	int r = parse_texts(bundle, known, policy, errors);
+	int r = bundle_parse_texts(bundle, policy, errors);
 	const time_t now = time(NULL);
 
 	if (r == 0)
-		r = policy_check_zones(*policy, &host_zones, errors);
+		r = policy_check_zones(*policy, NULL, &host_zones, errors);
 	if (r == 0)
 		policy_set_time(*policy, &host_zones, now, now);
 	else

@@ -20,12 +20,12 @@ const char *bundle_text(const struct policy_bundle *bundle, const char *name);
 /* Parses a bundle by parse_job_run(), and evaluates its timed rules as if it were applied now. */
 int bundle_parse(const struct policy_bundle *bundle, struct policy **policy,
 		 struct policy_errors *errors);
-/* Like bundle_parse(), with `known` as in struct parse_job. */
-int bundle_parse_changed(const struct policy_bundle *bundle, const struct known_files *known,
-			 struct policy **policy, struct policy_errors *errors);
 /* Like bundle_parse(), but reads no clock and no time zone. */
 int bundle_parse_texts(const struct policy_bundle *bundle, struct policy **policy,
 		       struct policy_errors *errors);
+/* Like bundle_parse_texts(), with `known` as in struct parse_job. */
+int bundle_parse_changed(const struct policy_bundle *bundle, const struct known_files *known,
+			 struct policy **policy, struct policy_errors *errors);
 
 /* Returns an array with a line for each error, "file:line:column: text". */
 json_t *policy_errors_json(const struct policy_errors *errors);

@@ -42,6 +42,13 @@ static inline bool change_is_of_file(enum change_kind kind)
 	return kind == CHANGE_APPLY || kind == CHANGE_ADOPT || kind == CHANGE_PROMOTE;
 }
 
+/* The other kinds bring texts that were in force before. */
+static inline bool change_brings_new_texts(enum change_kind kind)
+{
+	return change_is_of_file(kind) || kind == CHANGE_EDIT || kind == CHANGE_RULE_ADD ||
+	       kind == CHANGE_RULE_DEL;
+}
+
 /* Makes a cause. `detail`, such as the name of a rule, is for people, and may be NULL. */
 struct change_cause change_cause_of(struct arena *arena, enum change_kind kind, const char *detail);
 /* Makes the cause of a change that restores or confirms a generation. */

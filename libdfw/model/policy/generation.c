@@ -93,20 +93,10 @@ void dated_policy_continue(const struct dated_policy *active, struct policy *pol
 	set_starts(policy, &active->started, time(NULL));
 }
 
-static void take_ids_and_starts(const struct dated_policy *dated, struct policy *policy)
+void dated_policy_complete(const struct dated_policy *dated, struct policy *policy)
 {
 	policy_keep_ids(policy, &dated->ids);
 	set_starts(policy, &dated->started, dated_policy_time(dated));
-}
-
-int dated_policy_complete(const struct dated_policy *dated, struct policy *policy,
-			  struct policy_errors *errors)
-{
-	const int r = policy_check_zones(policy, &host_zones, errors);
-
-	if (r == 0)
-		take_ids_and_starts(dated, policy);
-	return r;
 }
 
 int dated_policy_parse(const struct dated_policy *dated, struct policy **policy,
@@ -121,7 +111,7 @@ int dated_policy_parse_changed(const struct dated_policy *dated, const struct kn
 	const int r = bundle_parse_changed(&dated->bundle, known, policy, errors);
 
 	if (r == 0)
-		take_ids_and_starts(dated, *policy);
+		dated_policy_complete(dated, *policy);
 	return r;
 }
 

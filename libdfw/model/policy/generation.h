@@ -104,8 +104,7 @@ int dated_policy_parse(const struct dated_policy *dated, struct policy **policy,
 int dated_policy_parse_changed(const struct dated_policy *dated, const struct known_files *known,
 			       struct policy **policy, struct policy_errors *errors);
 /* Does the rest of dated_policy_parse() for a policy from bundle_parse_texts(). */
-int dated_policy_complete(const struct dated_policy *dated, struct policy *policy,
-			  struct policy_errors *errors);
+void dated_policy_complete(const struct dated_policy *dated, struct policy *policy);
 /* Evaluates the timed rules of a policy as if it replaced `active` now. */
 void dated_policy_continue(const struct dated_policy *active, struct policy *policy);
 /* Returns `applied_at` in seconds since 1970, or the current time if there is none. */

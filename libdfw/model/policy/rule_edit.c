@@ -6,7 +6,6 @@
 #include "policy/language/text_write.h"
 #include "policy/language/words.h"
 #include "common/base/util.h"
-#include "libdfw/model/policy/zones.h"
 
 #define BLANKS " \t\r"
 #define ORIGIN "rule" /* the file name in errors of the given rule */
@@ -203,9 +202,7 @@ int rule_edit_add(struct arena *arena, struct policy_draft *draft, struct rule_e
 	edit->changed = true;
 	r = draft_put(draft, &given.object, edit->position);
 	shift_errors(&draft->errors, given.value_offset);
-	if (r < 0)
-		return r;
-	return policy_check_zones(draft->policy, &host_zones, &draft->errors);
+	return r;
 }
 
 int rule_edit_remove(struct arena *arena, struct policy_draft *draft, struct rule_edit *edit)

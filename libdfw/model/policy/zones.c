@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Looks up time zones for the schedules of rules. */
+#include <fcntl.h>
 #include <limits.h>
 
 #include "common/base/util.h"
@@ -7,13 +8,18 @@
 
 #define ZONES_DIR "/usr/share/zoneinfo"
 
-/* Whether tzdata has the zone. */
+/* Whether tzdata has the zone. The C library would take a folder or an empty file for UTC. */
 static bool known(const char *zone)
 {
-	char path[PATH_MAX];
+	char path[PATH_MAX], magic[4];
+	_cleanup_close_ int fd = -1;
 
+	if (strcmp(zone, "UTC") == 0)
+		return true;
 	snprintf(path, sizeof(path), ZONES_DIR "/%s", zone);
-	return strcmp(zone, "UTC") == 0 || access(path, R_OK) == 0;
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	return fd >= 0 && read(fd, magic, sizeof(magic)) == sizeof(magic) &&
+	       memcmp(magic, "TZif", sizeof(magic)) == 0;
 }
 
 /* Switches the process to `zone`. Returns the previous zone, for leave_zone(). */
