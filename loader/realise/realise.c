@@ -895,8 +895,12 @@ int realise_tidy(struct realised *realised)
 	if (!realised->untidy)
 		return 0;
 	/* Packets that arrived before the switch may still be reading the previous tables. */
-	if (!realised->unwatched)
-		object_grace_period(realised->object);
+	if (!realised->unwatched) {
+		r = object_grace_period(realised->object);
+		if (r < 0)
+			return fail_errno(r,
+					  "cannot wait for packets that use the previous tables");
+	}
 	r = install_find_use(realised, &use);
 	if (r == 0)
 		r = tables_collect(realised->object, &use);
