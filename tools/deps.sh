@@ -19,6 +19,7 @@
 # check   run `make check`
 # test    run any script of `make check`
 # long    run those of `make check-long`, too
+# style   check new C and shell code, as CI does
 # lint    check the sources
 set -euo pipefail
 
@@ -37,7 +38,8 @@ add deb debhelper
 add repo apt-utils gpg gpg-agent
 add image busybox-static ca-certificates curl jq netbase nftables tini tzdata
 add site mandoc mkdocs
-add lint clang-format-19 clang-tidy-19 clang-tools-19 lintian mandoc shellcheck sparse
+add style clang-format-19 clang-tidy-19 shellcheck
+add lint "${PACKAGES[style]}" clang-tools-19 lintian mandoc sparse
 
 add demo curl iproute2 iputils-ping jq netbase netcat-openbsd nftables procps python3 util-linux
 add demo dnsmasq-base dropbear-bin nginx postgresql python3-psycopg2 redis-tools # the shop

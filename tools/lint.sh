@@ -4,8 +4,9 @@
 # lint.sh [CHECK...]: checks the sources without running them. It prints a line a check, and exits
 # with 1 if any fails. Without an argument it runs all.
 #
-# lint.sh --list prints their names. Two options may come before the checks:
+# lint.sh --list prints their names. These options may come before the checks:
 #   --built   runs no make, so the programs, the packages and Biome must be there.
+#   --new     leaves out the files of tools/unchecked, which are older than the checks of CI.
 #   --quick   shellcheck does not read the files that a script sources, which is nine tenths of its
 #             work; four of its warnings need them. clang-tidy leaves out the unit tests.
 # shellcheck disable=SC2317
@@ -51,7 +52,7 @@ DEFINES=(-D_GNU_SOURCE '-DDFW_VERSION="lint"')
 
 check_format() {
     named '*.c' '*.h' |
-        xargs -P "$JOBS" -n 64 clang-format-19 --dry-run -Werror --ferror-limit=1 2>&1 |
+        xargs -r -P "$JOBS" -n 64 clang-format-19 --dry-run -Werror --ferror-limit=1 2>&1 |
         sed -n 's/^\([^: ]*\):[0-9]*:[0-9]*: error: .*/\1: clang-format-19 -i \1/p'
 }
 
@@ -100,7 +101,7 @@ tidy() {
     local found
     # clang-tidy wants the compiler's flags after the files, but xargs appends the files last.
     # shellcheck disable=SC2016
-    found=$(xargs -P "$JOBS" -n 6 bash -c '
+    found=$(xargs -r -P "$JOBS" -n 6 bash -c '
         while [[ $1 != -- ]]; do flags+=("$1"); shift; done
         clang-tidy-19 --quiet "${@:2}" -- "${flags[@]}" 2>/dev/null' tidy "$@" -- | grep .)
     [[ -z $found ]] || { echo "$found"; return 1; }
@@ -108,14 +109,19 @@ tidy() {
 
 # Byte order (__be16, __be32) and address spaces, which the compiler does not tell apart.
 # Each file gets its own process: sparse carries state from one file to the next, and then fails
-# on the second file that includes GLib. tools/sparse.h teaches it the words of C23.
+# on the second file that includes GLib. tools/sparse.h teaches it the words of C23. It cannot learn
+# attributes in brackets, so it reads a copy of the sources without them.
 check_sparse() {
-    local found
-    found=$(named 'libdfw/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
+    local copy found
+    copy=$(mktemp -d /tmp/dfw-lint.XXXXXX) || return 1
+    named '*.c' '*.h' | xargs cp --parents -t "$copy" && ln -sr "$BUILD" "$copy/$BUILD" &&
+        grep -rlF '[[' "$copy" | xargs -r sed -i -E 's/\[\[[a-z_:]+(\([^]]*\))?\]\]//g'
+    found=$(cd "$copy" && named 'libdfw/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
         'common/*.c' 'import/*.c' 'ops/*.c' 'server/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
         -include tools/sparse.h "${INCLUDES[@]/-isystem/-I}" "${DEFINES[@]}" 2>&1 |
         grep -v -e "^$BUILD/" -e ': note: in included file')
+    rm -rf "$copy"
     [[ -z $found ]] || { echo "$found"; return 1; }
 }
 
@@ -123,7 +129,7 @@ check_shell() {
     {
         named '*.sh'
         awk '/^#!.*[ \/](ba)?sh$/ { print FILENAME } { nextfile }' "${FILES[@]}"
-    } | sort -u | xargs -P "$JOBS" "${SHELLCHECK[@]}"
+    } | sort -u | xargs -r -P "$JOBS" "${SHELLCHECK[@]}"
 }
 
 # dfwctl generates its own pages, so they must match this tree's dfwctl.
@@ -263,6 +269,7 @@ while :; do
     case ${1:-} in
     --list) echo "${CHECKS[*]}" && exit ;;
     --built) make() { :; } ;;
+    --new) mapfile -t FILES < <(printf '%s\n' "${FILES[@]}" | new_files) ;;
     --quick)
         TIDY_TESTS=
         SHELLCHECK=(-n 1 shellcheck "--exclude=SC1091,SC2034,SC2153,SC2154")

@@ -7,3 +7,7 @@
 #undef static_assert
 #define static_assert(...) _Static_assert(1, "")
 #define thread_local	   _Thread_local
+#define nullptr		   ((void *)0)
+#define constexpr	   const
+#define auto		   __auto_type
+#define counted_by(member) unused
