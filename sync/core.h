@@ -10,6 +10,7 @@
  *
  * A log entry's name is its hash, and a log's head is one hash over all its entries. */
 
+#include "common/encoding/delta.h"
 #include "sync/flows.h"
 #include "sync/members.h"
 #include "sync/registry.h"
@@ -290,10 +291,19 @@ struct policy_state {
 	bool is_fetching;
 	uint32_t fetch_from;
 	uint32_t fetch_tries; /* unanswered requests, capped; sets the backoff */
+	struct digest base;   /* an object of this host, against which it asks for a delta */
+	bool is_delta;	      /* the bytes that have arrived are of that delta */
 	uint8_t *bytes;
 	uint32_t nr;
 	uint32_t total;
 	int64_t fetch_ms;
+	struct digest fetched; /* the last object that has arrived */
+	/* The last delta that was asked for. Most hosts ask for the same one. */
+	struct {
+		struct digest name, base;
+		struct byte_span bytes;
+		struct arena arena;
+	} served;
 	int64_t retry_ms;     /* when to retry preparing */
 	int64_t flip_ms;      /* when the writer stops waiting for other hosts */
 	int64_t remind_ms;    /* when to contact the hosts that have not reported */
@@ -508,7 +518,7 @@ void rollout_on_host(struct sync *sync);
 /* objects.c */
 /* Fetches the object of the policy that the entry prepares or activates. */
 void objects_fetch(struct sync *sync, const struct log_entry *entry);
-void objects_end_fetch(struct policy_state *policy);
+void objects_free(struct policy_state *policy);
 void objects_on_object_get(struct sync *sync, uint32_t from, const struct object_get *message);
 void objects_on_object(struct sync *sync, uint32_t from, const struct object *message);
 

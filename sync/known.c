@@ -49,6 +49,7 @@ void host_info_publish(struct sync *sync, bool head_is_covered)
 	sync->info.head_is_covered = head_is_covered;
 	sync->info.reads_packed = true;
 	sync->info.has_inventory = true;
+	sync->info.takes_large_objects = true;
 	/* A name and a few hashes always fit into an entry. */
 	host_info_encode(&sync->info, value, &nr);
 	registry_put(&sync->registry, ENTRY_HOST, (struct uuid){0}, 0, (struct slice){value, nr});

@@ -484,10 +484,12 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 	put_digest(&writer, info->head);
 	put_u8(&writer, info->head_is_covered);
 	put_u64(&writer, info->version);
-	if (info->reads_packed || info->has_inventory)
+	if (info->reads_packed || info->has_inventory || info->takes_large_objects)
 		put_u8(&writer, info->reads_packed);
-	if (info->has_inventory)
+	if (info->has_inventory || info->takes_large_objects)
 		put_u8(&writer, info->has_inventory);
+	if (info->takes_large_objects)
+		put_u8(&writer, info->takes_large_objects);
 	return value_end(&writer, nr);
 }
 
@@ -516,6 +518,8 @@ int host_info_decode(struct slice value, struct host_info *info)
 		get_u8(&reader, &info->reads_packed);
 	if (reader_left(&reader))
 		get_u8(&reader, &info->has_inventory);
+	if (reader_left(&reader))
+		get_u8(&reader, &info->takes_large_objects);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

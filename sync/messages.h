@@ -101,14 +101,21 @@ static inline bool digest_is_zero(const struct digest *digest)
 	F(u64, move)        \
 	F(u8, flags)
 
+/* With a `base`, which names another object, the bytes are those of a delta against that. */
 #define FIELDS_OBJECT_GET(F) \
 	F(digest, name)      \
-	F(u32, offset)
+	F(u32, offset)       \
+	F(tail, base) /* release 0.9 ignores it, and sends the whole object */
 #define FIELDS_OBJECT(F) \
 	F(digest, name)  \
 	F(u32, offset)   \
 	F(u32, total)    \
-	F(slice, data)
+	F(slice, data)   \
+	F(tail, base)
+
+/* An object has up to two policies of 16 MiB, as JSON. */
+#define OBJECT_MAX     (48U << 20)
+#define OBJECT_MAX_0_9 (16U << 20)
 
 /* Requests and replies between two hosts' daemons, sent in chunks. See <sync/daemon/queries.h>. */
 #define FIELDS_QUERY(F)                                                   \
@@ -412,6 +419,7 @@ struct host_info {
 	uint64_t version;      /* rises with each change, and orders reports and registry entries */
 	uint8_t reads_packed;  /* release 0.8 packs long lists only if all hosts say so */
 	uint8_t has_inventory; /* release 0.8 has not */
+	uint8_t takes_large_objects; /* beyond OBJECT_MAX_0_9 */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

@@ -715,7 +715,7 @@ void sync_free(struct sync *sync)
 		vport_forget(sync, sync->vports[sync->nr_vports - 1]);
 	free(sync->vports);
 	free(sync->timers);
-	objects_end_fetch(&sync->policy);
+	objects_free(&sync->policy);
 	log_pull_free(sync);
 	sync_log_free(sync);
 	members_free(&sync->members);

@@ -127,7 +127,8 @@ static struct policy_generation *read_policy(struct arena *arena, const struct h
 {
 	struct policy_generation *saved = arena_new(arena, struct policy_generation, 1);
 
-	if (!has_intact_table(state, "revisions") || !has_intact_table(state, "policy_texts"))
+	if (!has_intact_table(state, "revisions") || !has_intact_table(state, "bundles") ||
+	    !has_intact_table(state, "blocks"))
 		return NULL;
 	if (saved_policy_read(state->db, generation, arena, saved) < 0)
 		return NULL;
@@ -316,7 +317,8 @@ static void merge_policies(struct merge *merge)
 	if (merge->keeps_policies) {
 		keep_followed(merge);
 		keep_table(merge, "revisions");
-		keep_table(merge, "policy_texts");
+		keep_table(merge, "bundles");
+		keep_table(merge, "blocks");
 		keep_table(merge, "staged_policy");
 	} else if (merge->kernel_generation < active_generation(&merge->restored)) {
 		/* Delete the generation that the kernel enforces, or dfwd would prefer it to the

@@ -1,7 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads and writes the policy generations and the staged policy in state.db. */
 #include "libdfw/store/policies.h"
-#include "common/base/hash.h"
+#include "libdfw/model/policy/packed_files.h"
+#include "libdfw/store/blocks.h"
 
 #define REVISIONS_PER_PART 10
 
@@ -73,31 +74,22 @@ bool saved_generation_is(struct db *db, uint32_t generation, const char *object,
 	"CASE WHEN previous_texts THEN" \
 	" json_set(bare, '$.confirm.previous.files', json_array()) ELSE bare END"
 
-/* Reads the files with this id. SQLite takes the texts out of their JSON four times as quickly as
- * jansson. */
+/* Reads the files with this id in the table `bundles`. */
 static int read_texts(struct db *db, int64_t id, struct arena *arena,
 		      struct bundle_file_list *files)
 {
 	_cleanup_query_ struct db_query query =
-		db_query(db,
-			 "SELECT part.key, part.atom FROM policy_texts, json_tree(files) AS part"
-			 " WHERE policy_texts.id = ? AND part.type = 'text'",
-			 DB_INT(id));
-	const char *name = NULL;
+		db_query(db, "SELECT blocks, checksum FROM bundles WHERE id = ?", DB_INT(id));
+	struct packed_files packed;
+	int r;
 
-	while (db_next(&query)) {
-		const char *value = arena_strdup(arena, db_text(&query, 1));
-
-		if (!streq(db_text(&query, 0), name ? "text" : "name"))
-			return db_refuse_row(&query, "a policy's file lacks its name or its text");
-		if (name)
-			*list_push(arena, files) = (struct bundle_file){TAKE_PTR(name), value};
-		else
-			name = value;
-	}
-	if (name || !files->nr)
-		return db_refuse_row(&query, "a policy's file is missing");
-	return query.error;
+	if (!db_next(&query))
+		return db_refuse_row(&query, "a policy's files are missing");
+	packed.checksum = (uint64_t)db_int(&query, 1);
+	r = blocks_read(&query, 0, arena, &packed.text);
+	if (r == 0 && !packed_files_read(arena, &packed, files))
+		return db_refuse_row(&query, "a policy's files have a wrong checksum");
+	return r;
 }
 
 int saved_policy_read(struct db *db, uint32_t generation, struct arena *arena,
@@ -143,18 +135,26 @@ bool saved_serial_exists(struct db *db, int64_t serial)
 }
 
 int saved_texts_each(struct db *db, int64_t *serial,
-		     void (*each)(void *data, int64_t serial, const char *texts), void *data)
+		     void (*each)(void *data, int64_t serial, const char *text), void *data)
 {
 	_cleanup_query_ struct db_query query =
 		db_query(db,
-			 "SELECT serial, files FROM revisions CROSS JOIN policy_texts"
+			 "SELECT serial, blocks FROM revisions CROSS JOIN bundles"
 			 " ON id IN (texts, previous_texts) WHERE serial > ? ORDER BY serial",
 			 DB_INT(*serial));
 	int64_t last = *serial;
 
 	while (db_next(&query)) {
+		_cleanup_arena_ struct arena arena = {};
+		struct byte_span packed;
+		const int r = blocks_read(&query, 1, &arena, &packed);
+		const char *texts = (const char *)packed.data;
+
+		if (r < 0)
+			return r;
 		last = db_int(&query, 0);
-		each(data, last, db_text(&query, 1));
+		for (size_t at = 0; at < packed.bytes; at += strlen(texts + at) + 1)
+			each(data, last, texts + at);
 	}
 	if (query.error == 0)
 		*serial = last;
@@ -178,51 +178,65 @@ struct u64_map saved_starts_read(struct db *db, struct arena *arena)
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 
-/* Moves the bundle's texts into their table, and returns their id there. Returns 0 after an error,
- * which fails the transaction. */
-static int64_t detach_texts(struct db *db, struct policy_bundle *bundle)
+int saved_files_write(struct db *db, int64_t id, const struct bundle_file_list *files)
 {
-	_cleanup_json_ json_t *json = record_encode(bundle_file_list, &bundle->files);
-	_cleanup_free_ char *files = must_have(json_dumps(json, JSON_COMPACT));
-	const uint64_t hash = hash_bytes(0, files, strlen(files));
-	int64_t id;
-	int r;
+	_cleanup_arena_ struct arena arena = {};
+	const struct packed_files packed = packed_files_make(&arena, files);
+	const struct byte_span list = blocks_write(db, &arena, packed.text);
 
-	bundle->files.nr = 0;
-	r = db_get_int(db, &id, "SELECT id FROM policy_texts WHERE hash = ? AND files = ?",
-		       DB_INT(hash), DB_TEXT(files));
-	if (r == -ENOENT)
-		db_get_int(db, &id, "INSERT INTO policy_texts VALUES (NULL, ?, ?) RETURNING id",
-			   DB_INT(hash), DB_TEXT(files));
-	return id;
+	return db_run(db, "INSERT INTO bundles VALUES (?, ?, ?)", DB_INT(id),
+		      DB_INT(packed.checksum), DB_BLOB(list.data, list.bytes));
+}
+
+/* Returns the id of a new row with the files. An error fails the transaction. */
+static int64_t store_files(struct db *db, const struct bundle_file_list *files)
+{
+	int64_t highest;
+
+	db_get_int(db, &highest, "SELECT max(id) FROM bundles");
+	saved_files_write(db, highest + 1, files);
+	return highest + 1;
 }
 
 static int delete_unused_texts(struct db *db)
 {
-	return db_run(db,
-		      "DELETE FROM policy_texts WHERE id NOT IN"
-		      " (SELECT texts FROM revisions UNION SELECT previous_texts FROM revisions)");
+	_cleanup_query_ struct db_query deletion = db_query(
+		db, "DELETE FROM bundles WHERE id NOT IN"
+		    " (SELECT texts FROM revisions UNION SELECT previous_texts FROM revisions)"
+		    " RETURNING blocks");
+
+	return blocks_delete(&deletion, "SELECT blocks FROM bundles");
+}
+
+int saved_description_write(struct db *db, const struct policy_generation *saved,
+			    enum revision_state state, int64_t texts, int64_t previous_texts)
+{
+	struct policy_generation description = *saved;
+	struct policy_confirm confirm;
+
+	description.policy.bundle.files.nr = 0;
+	if (saved->confirm) {
+		confirm = *saved->confirm;
+		confirm.previous.bundle.files.nr = 0;
+		description.confirm = &confirm;
+	}
+	return db_run(db, "REPLACE INTO revisions VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)",
+		      DB_INT(saved->policy.generation), DB_INT(state), DB_TEXT(saved->object),
+		      DB_INT(saved->lost != 0), DB_INT(texts), DB_INT(previous_texts),
+		      DB_RECORD(policy_generation, &description));
 }
 
 int saved_policy_write(struct db *db, const struct policy_generation *saved,
 		       enum revision_state state)
 {
-	struct policy_generation description = *saved;
-	const int64_t texts = detach_texts(db, &description.policy.bundle);
-	struct policy_confirm confirm;
+	const int64_t texts = store_files(db, &saved->policy.bundle.files);
 	int64_t previous_texts = 0;
 
-	if (saved->confirm) {
-		confirm = *saved->confirm;
-		previous_texts = detach_texts(db, &confirm.previous.bundle);
-		description.confirm = &confirm;
-	}
+	if (saved->confirm)
+		previous_texts = store_files(db, &saved->confirm->previous.bundle.files);
 	if (state == REVISION_PREPARED)
 		db_run(db, "DELETE FROM revisions WHERE state = ?", DB_INT(state));
-	db_run(db, "REPLACE INTO revisions VALUES (NULL, ?, ?, ?, ?, ?, ?, ?)",
-	       DB_INT(saved->policy.generation), DB_INT(state), DB_TEXT(saved->object),
-	       DB_INT(saved->lost != 0), DB_INT(texts), DB_INT(previous_texts),
-	       DB_RECORD(policy_generation, &description));
+	saved_description_write(db, saved, state, texts, previous_texts);
 	return delete_unused_texts(db);
 }
 

@@ -5,7 +5,8 @@
 /* The generations and the staged policy in state.db. At most one generation is active, and at most
  * one is prepared: it is about to become active, and then replaces any other that has its number.
  *
- * Equal texts are stored once, so a rollback needs almost no disk space.
+ * The generations share their blocks (blocks.h), so a change takes the disk space of what it
+ * changes, and a rollback almost none.
  *
  * The functions return as those of <db.h>. The caller wraps those that write in a transaction. */
 
@@ -40,15 +41,20 @@ int saved_description_read(struct db *db, uint32_t generation, struct arena *are
 
 /* Whether the generation with this serial is still saved. Each write has a higher serial. */
 bool saved_serial_exists(struct db *db, int64_t serial);
-/* Calls `each` with the files, as JSON, of the generations after *serial, and advances that. */
+/* Calls `each` with the names and texts of the generations after *serial, and advances that. */
 int saved_texts_each(struct db *db, int64_t *serial,
-		     void (*each)(void *data, int64_t serial, const char *texts), void *data);
+		     void (*each)(void *data, int64_t serial, const char *text), void *data);
 /* Returns the start of each temporary rule in the newest generation that has the rule. */
 struct u64_map saved_starts_read(struct db *db, struct arena *arena);
 
 /* Saves a generation in place of one with the same number and state. */
 int saved_policy_write(struct db *db, const struct policy_generation *saved,
 		       enum revision_state state);
+/* Its first step, for migrations: saves files under an id that is not in use. */
+int saved_files_write(struct db *db, int64_t id, const struct bundle_file_list *files);
+/* Its second step: saves the rest of a generation, with the ids of its files. */
+int saved_description_write(struct db *db, const struct policy_generation *saved,
+			    enum revision_state state, int64_t texts, int64_t previous_texts);
 /* Makes a saved generation the active one, and deletes the oldest ones beyond the limit. */
 int saved_policy_activate(struct db *db, uint32_t generation);
 /* Deletes the generation if it is in this state. */

@@ -26,20 +26,11 @@ static int64_t *slot_of(const struct saved_groups *index, const char *text)
 	return &index->serials[hash_bytes(0, text, length) % NR_SLOTS];
 }
 
-/* Skips white space and quotes, which are escaped since the texts are stored as JSON. */
-static const char *skip_separators(const char *at)
-{
-	at += strspn(at, " ");
-	while (at[0] == '\\' && at[1])
-		at += 2 + strspn(at + 2, " ");
-	return at;
-}
-
 static void index_texts(void *index, int64_t serial, const char *texts)
 {
 	for (const char *at = texts; (at = strstr(at, KEYWORD));) {
 		at += strlen(KEYWORD);
-		*slot_of(index, skip_separators(at)) = serial;
+		*slot_of(index, at + strspn(at, " \t\r\n\"")) = serial;
 	}
 }
 

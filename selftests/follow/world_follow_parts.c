@@ -192,8 +192,8 @@ static void test_independence(void)
 		CHECK(shows("stage report", "own") && !strstr(printed, "tcp 7000"));
 		on(0);
 		CHECK(does("stage promote --wait") && has_port(1, 7000) && opens(1, 22));
-		CHECK(streq(host_sql(STATE_DB, "SELECT count(*) FROM policy_texts WHERE "
-					       "instr(files, 'dfw-follow')"),
+		CHECK(streq(host_sql(STATE_DB, "SELECT count(*) FROM blocks WHERE "
+					       "instr(content, CAST('dfw-follow' AS BLOB))"),
 			    "0"));
 	}
 }

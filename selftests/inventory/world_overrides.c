@@ -7,6 +7,7 @@
 
 #include <sys/stat.h>
 
+#include "common/base/hash.h"
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 
@@ -242,25 +243,30 @@ static void test_revert_at_start(void)
 	}
 }
 
-static bool damages_policy(const char *text)
+/* Gives the active generation a text that does not parse, with or without its right checksum. */
+static bool damages_policy(bool has_checksum)
 {
-	return host_sql("/var/lib/dfw/t/state.db",
-			"UPDATE policy_texts SET files = %Q WHERE id IN"
+	static const char packed[] = POLICY_FILE "\0nonsense";
+	const uint64_t checksum = hash_bytes(0, packed, sizeof(packed)) & INT64_MAX;
+
+	return host_sql(STATE_DB,
+			"REPLACE INTO blocks VALUES (1 << 16, 0, %Q || x'00' || 'nonsense' || "
+			"x'00');"
+			"UPDATE bundles SET blocks = x'0000010000000100', checksum = %lld WHERE id "
+			"IN"
 			" (SELECT texts FROM revisions WHERE generation = %lld)",
-			text, number_of("-j status", "generation")) &&
+			POLICY_FILE, has_checksum ? (long long)checksum : 0,
+			number_of("-j status", "generation")) &&
 	       dfwd_restarts();
 }
 
 static void test_unreadable(void)
 {
-	static const char *const damages[] = {"{", "[{\"name\":\"" POLICY_FILE
-						   "\",\"text\":\"nonsense\"}]"};
-
 	TEST("dfwd starts with a policy that does not parse, and the kernel keeps its rules")
 	{
-		for (size_t i = 0; i < ARRAY_SIZE(damages); i++) {
+		for (size_t i = 0; i < 2; i++) {
 			CHECK(enforces(BASE "tier more { new: allow in service tcp 26 }\n"));
-			CHECK(damages_policy(damages[i]) && fails("status", 1, "cannot be read"));
+			CHECK(damages_policy(i == 1) && fails("status", 1, "cannot be read"));
 			CHECK(reaches(20, 1, 26) && !reaches(20, 1, 22));
 			check_block_and_quarantine();
 			CHECK(does(i ? "policy rollback 1" : "policy rollback"));
@@ -414,9 +420,10 @@ static void test_lost_commits(void)
 		dfwctl("cluster store local");
 		CHECK(strstr(printed, "not saved"));
 		dfwd_end(SIGKILL);
-		CHECK(fails("audit", 4, "is incomplete") && !strstr(printed, "cluster-store"));
+		CHECK(fails("audit --last 999", 4, "is incomplete") &&
+		      !strstr(printed, "cluster-store"));
 		dfwctl("cluster store local");
-		CHECK(fails("audit", 4, "cluster-store"));
+		CHECK(fails("audit --last 999", 4, "cluster-store"));
 		CHECK(dfwd_start());
 	}
 }

@@ -319,7 +319,7 @@ static bool damages_rows(void)
 {
 	return host_sql(SYNC_DB,
 			"UPDATE log SET line = substr(line, 1, 99) WHERE id %% 2;"
-			"UPDATE objects SET content = x'01';"
+			"UPDATE blocks SET content = x'01';"
 			"UPDATE registry SET frame = x'01'; UPDATE settings SET value = 'junk'");
 }
 

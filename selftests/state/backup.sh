@@ -33,7 +33,7 @@ damaged_backup() {
 }
 must "a backup with a damaged database is refused" damaged_backup
 damaged_table() {
-    damage_table "$(database)" policy_texts && refuses 1 damaged ctl_on a backup "$TMP/none" &&
+    damage_table "$(database)" blocks && refuses 1 damaged ctl_on a backup "$TMP/none" &&
         runs restore "$TMP/plain" && printed "vm1: tags.*quarantine" && host_rise a &&
         runs policy show && printed "default in allow" && says_no ann ctl_on a token list
 }

@@ -97,12 +97,12 @@ vports_shut() {
 }
 it "damaged uplinks at boot: only the devices of vports and patterns are blocked" \
     vports_shut wrong_uplinks state.db
-damage_policy() { sqlite3 "$STATE/state.db" "UPDATE policy_texts SET files = '?' || files"; }
+damage_policy() { sqlite3 "$STATE/state.db" "UPDATE bundles SET checksum = ~checksum"; }
 policy_damaged() {
     reboot && damage_policy && dfwd_start -c "$CONFIG" && not ctl status >"$TMP/out" 2>&1 &&
         grep -q state.db "$TMP/out" && closed "$WIRE" "${VM_IP[1]}" 7000 && are_shut 1 3 &&
         is_open 2 && sqlite3 -cmd '.timeout 30000' "$STATE/state.db" \
-        'UPDATE policy_texts SET files = substr(files, 2)' &&
+        'UPDATE bundles SET checksum = ~checksum' &&
         until_true 30 ctl status >/dev/null && works
 }
 it "a damaged policy at boot: dfwd starts and says so; vports deny until it is repaired" \

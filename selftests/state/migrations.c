@@ -2,12 +2,15 @@
 /* The migrations of databases: the mechanism, and its result for the files that releases have
  * written (selftests/data/releases/record.sh). */
 #include <signal.h>
+#include <sodium.h>
 #include <sys/wait.h>
 
 #include "selftests/support/check.h"
 #include "common/base/file.h"
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "libdfw/store/blocks.h"
+#include "libdfw/store/policies.h"
 #include "libdfw/store/state_db.h"
 #include "libdfw/store/sync_db.h"
 #include "loader/flowlog/database.h"
@@ -128,6 +131,24 @@ static void check_state_db(struct db *db)
 	CHECK_EQ(number(db, "SELECT count(*) FROM audit"), 21);
 }
 
+/* Counts the objects whose content has their name as its hash. */
+static int count_whole_objects(struct db *db)
+{
+	_cleanup_query_ struct db_query query = db_query(db, "SELECT blocks, name FROM objects");
+	_cleanup_arena_ struct arena arena = {};
+	uint8_t name[32], hash[32];
+	struct byte_span content;
+	int nr = 0;
+
+	while (db_next(&query) && blocks_read(&query, 0, &arena, &content) == 0) {
+		crypto_generichash(hash, sizeof(hash), content.data, content.bytes, NULL, 0);
+		if (db_copy_blob(&query, 1, name, sizeof(name)) == 0 &&
+		    memcmp(name, hash, sizeof(name)) == 0)
+			nr++;
+	}
+	return nr;
+}
+
 static void test_release(void)
 {
 	char path[PATH_MAX];
@@ -149,6 +170,7 @@ static void test_release(void)
 		CHECK_EQ(db_open(released("sync.db", path), &sync_db_format, &db), 0);
 		CHECK_EQ(number(db, "SELECT count(*) FROM log"), 9);
 		CHECK_EQ(number(db, "SELECT count(*) FROM ledger"), 3);
+		CHECK(db && count_whole_objects(db) == 1);
 	}
 	TEST("flows.db of 0.8.0 is whole, and one of a later release is not set aside")
 	{
@@ -165,25 +187,90 @@ static void test_release(void)
 	}
 }
 
-/* Returns whether a policy's text of an early release becomes `wanted`. */
-static bool text_becomes(const char *text, const char *wanted)
+/* Makes an empty state.db of the first version. */
+static struct db *first_state_db(char path[PATH_MAX])
 {
-	struct db_format first = state_db_format;
-	_cleanup_db_ struct db *db = NULL;
-	char path[PATH_MAX];
-	int64_t found;
+	static struct db_format first;
+	struct db *db = NULL;
 
+	first = state_db_format;
 	first.migrations = NULL;
 	db_remove(path_in(folder, "texts.db", path));
 	CHECK_EQ(db_open(path, &first, &db), 0);
+	return db;
+}
+
+static void add_whole_generation(struct db *db, uint32_t generation, const char *text)
+{
 	db_run(db,
-	       "INSERT INTO policy_texts VALUES (1, 0, json_array(json_object('name', 'p', 'text', "
+	       "INSERT INTO policy_texts VALUES (?, 0, json_array(json_object('name', 'p', 'text', "
 	       "?)))",
-	       DB_TEXT(text));
+	       DB_INT(generation), DB_TEXT(text));
+	db_run(db,
+	       "INSERT INTO revisions VALUES (NULL, ?1, 0, NULL, 0, ?1, 0, json_object('main', "
+	       "'p'))",
+	       DB_INT(generation));
+}
+
+static bool generation_has_text(struct db *db, uint32_t generation, const char *wanted)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_generation saved;
+
+	return saved_policy_read(db, generation, &arena, &saved) == 0 &&
+	       streq(saved.policy.bundle.files.items[0].text, wanted);
+}
+
+/* Returns whether a policy's text of an early release becomes `wanted`. */
+static bool text_becomes(const char *text, const char *wanted)
+{
+	char path[PATH_MAX];
+	_cleanup_db_ struct db *db = first_state_db(path);
+
+	add_whole_generation(db, 1, text);
 	db_close(&db);
-	return db_open(path, &state_db_format, &db) == 0 &&
-	       db_get_int(db, &found, "SELECT 1 FROM policy_texts WHERE files ->> '$[0].text' = ?",
-			  DB_TEXT(wanted)) == 0;
+	return db_open(path, &state_db_format, &db) == 0 && generation_has_text(db, 1, wanted);
+}
+
+/* Returns 200 kB of rules. Each version has edited one more of them. */
+static const char *long_text(struct arena *arena, uint32_t version)
+{
+	struct memory_stream text;
+	FILE *out = memory_stream_open(&text);
+
+	for (uint32_t i = 0; i < 5000; i++)
+		fprintf(out, "r%u: %s service tcp %u # \"\\ \u00e4\r\n", i,
+			i % 200 == 0 && i / 200 < version ? "drop" : "allow", i + 1);
+	return memory_stream_close(&text, arena);
+}
+
+static void test_whole_texts(void)
+{
+	_cleanup_arena_ struct arena arena = {};
+	char path[PATH_MAX];
+	_cleanup_db_ struct db *db = first_state_db(path);
+	const char *all_bytes = "SELECT sum(length(content)) FROM blocks";
+	const int64_t bytes = (int64_t)strlen(long_text(&arena, 20));
+
+	TEST("a history of whole texts is kept byte for byte, in less space than two of them")
+	{
+		for (uint32_t i = 1; i <= 20; i++)
+			add_whole_generation(db, i, long_text(&arena, i));
+		db_run(db, "UPDATE policy_texts SET files = '?' WHERE id = 7");
+		db_close(&db);
+		CHECK_EQ(db_open(path, &state_db_format, &db), 0);
+		for (uint32_t i = 1; i <= 20; i++)
+			CHECK_EQ(generation_has_text(db, i, long_text(&arena, i)), i != 7);
+		CHECK(number(db, all_bytes) < 2 * bytes);
+	}
+	TEST("a deleted generation takes along exactly the blocks that no other has")
+	{
+		for (uint32_t i = 1; i < 20; i++) {
+			CHECK_EQ(saved_policy_delete(db, i * 7 % 20, REVISION_INACTIVE), 0);
+			CHECK(generation_has_text(db, 20, long_text(&arena, 20)));
+		}
+		CHECK_EQ(number(db, all_bytes), bytes + (int64_t)sizeof("p") + 1);
+	}
 }
 
 static void test_obsolete_limit(void)
@@ -248,6 +335,7 @@ int main(void)
 	}
 	test_release();
 	test_obsolete_limit();
+	test_whole_texts();
 	TEST("a followed vport from before 0.8 gets its VM's id, and keeps the operator's tags")
 	{
 		test_old_vports();

@@ -14,6 +14,7 @@
 #include <sodium.h>
 
 #include "libdfw/model/state_file.h"
+#include "libdfw/store/blocks.h"
 #include "common/base/file.h"
 #include "common/base/log.h"
 #include "sync/daemon/daemon.h"
@@ -21,8 +22,6 @@
 #include "common/base/util.h"
 
 #define CHECKPOINT_MS 1000
-/* A policy up to this size is stored even on a full disk, since it may be a rollback. */
-#define URGENT_OBJECT_BYTES (512U << 10)
 
 /* ---- Folders --------------------------------------------------------------------------------- */
 
@@ -99,7 +98,7 @@ int disk_make(struct syncd *d)
  * supply the rest. */
 static int replace_damaged(struct disk *disk, const char *path)
 {
-	static const char *const tables[] = {"ledger", "log", "objects"};
+	static const char *const tables[] = {"ledger", "log", "objects", "blocks"};
 	_cleanup_db_ struct db *damaged = NULL;
 	_cleanup_transaction_ struct db_transaction snapshot = {};
 	int64_t nr_tables = 0;
@@ -194,6 +193,7 @@ void disk_forget(struct disk *disk)
 		db_run(disk->db, "DELETE FROM ledger");
 		db_run(disk->db, "DELETE FROM log");
 		db_run(disk->db, "DELETE FROM objects");
+		db_run(disk->db, "DELETE FROM blocks");
 		db_run(disk->db, "DELETE FROM registry");
 		db_run(disk->db, "DELETE FROM settings");
 		sync_db_set(disk->db, DB_URGENT, SYNC_INCARNATION, DB_INT(incarnation));
@@ -305,28 +305,40 @@ static void cache_object(struct disk *disk, const struct digest *name, const voi
 	disk->nr_objects++;
 }
 
+static const char remaining_objects[] = "SELECT blocks FROM objects";
+
+static int delete_object(struct disk *disk, const struct digest *name)
+{
+	_cleanup_query_ struct db_query deletion =
+		db_query(disk->db, "DELETE FROM objects WHERE name = ? RETURNING blocks",
+			 DB_BLOB(name, sizeof(*name)));
+
+	return blocks_delete(&deletion, remaining_objects);
+}
+
 /* Loads a policy object into the cache. A damaged one is deleted, so that it is fetched again. */
 static int read_object(struct disk *disk, const struct digest *name)
 {
-	const struct db_value key = DB_BLOB(name, sizeof(*name));
+	_cleanup_transaction_ struct db_transaction transaction = {};
 	_cleanup_query_ struct db_query query =
-		db_query(disk->db, "SELECT content FROM objects WHERE name = ?", key);
+		db_query(disk->db, "SELECT blocks FROM objects WHERE name = ?",
+			 DB_BLOB(name, sizeof(*name)));
+	_cleanup_arena_ struct arena arena = {};
 	char text[DIGEST_TEXT_LEN];
+	struct byte_span content;
 	struct digest digest;
-	const void *bytes;
-	size_t nr;
 
-	if (!db_next(&query))
+	if (!db_next(&query) || blocks_read(&query, 0, &arena, &content) < 0)
 		return -ENOENT;
-	bytes = db_blob(&query, 0, &nr);
-	digest = object_digest(bytes, nr);
+	digest = object_digest(content.data, content.bytes);
 	if (digest_equal(&digest, name)) {
-		cache_object(disk, name, bytes, (uint32_t)nr);
+		cache_object(disk, name, content.data, (uint32_t)content.bytes);
 		return 0;
 	}
 	log_error("policy object %s is damaged, and fetched again", digest_format(name, text));
 	db_query_end(&query);
-	db_run_as(disk->db, DB_URGENT, "DELETE FROM objects WHERE name = ?", key);
+	if (db_begin(disk->db, DB_URGENT, &transaction) == 0 && delete_object(disk, name) == 0)
+		db_commit(&transaction);
 	return -EBADMSG;
 }
 
@@ -353,23 +365,47 @@ const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uin
  * up stores missed objects after the active one, which must not be evicted by them. */
 #define OBJECTS_KEPT (POLICY_REVISIONS_KEPT + DISK_OBJECTS)
 
+static int delete_old_objects(struct disk *disk)
+{
+	_cleanup_query_ struct db_query deletion =
+		db_query(disk->db,
+			 "DELETE FROM objects"
+			 " WHERE id <= (SELECT id FROM objects ORDER BY id DESC LIMIT 1 OFFSET ?)"
+			 " RETURNING blocks",
+			 DB_INT(OBJECTS_KEPT));
+
+	return blocks_delete(&deletion, remaining_objects);
+}
+
+/* An object may use the reserve of a full disk, since it may be a rollback, which has few new
+ * blocks. A large one that has many must not use it up. */
+static unsigned int mode_of_object(uint32_t bytes)
+{
+	constexpr uint32_t small_bytes = 512U << 10;
+
+	if (bytes <= small_bytes)
+		return DB_URGENT;
+	return DB_URGENT | DB_LEAVES_HALF;
+}
+
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes, uint32_t nr)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	const struct digest digest = object_digest(bytes, nr);
+	_cleanup_arena_ struct arena arena = {};
+	struct byte_span list;
 	int r;
 
 	if (!digest_equal(&digest, name))
 		return -EBADMSG;
-	r = db_begin(disk->db, nr <= URGENT_OBJECT_BYTES ? DB_URGENT : DB_WRITE, &transaction);
+	r = db_begin(disk->db, mode_of_object(nr), &transaction);
 	if (r < 0)
 		return r;
-	db_run(disk->db, "REPLACE INTO objects (name, content) VALUES (?, ?)",
-	       DB_BLOB(name, sizeof(*name)), DB_BLOB(bytes, nr));
-	db_run(disk->db,
-	       "DELETE FROM objects"
-	       " WHERE id <= (SELECT id FROM objects ORDER BY id DESC LIMIT 1 OFFSET ?)",
-	       DB_INT(OBJECTS_KEPT));
+	delete_object(disk, name);
+	list = blocks_write(disk->db, &arena, (struct byte_span){bytes, nr});
+	db_run(disk->db, "INSERT INTO objects (name, blocks) VALUES (?, ?)",
+	       DB_BLOB(name, sizeof(*name)), DB_BLOB(list.data, list.bytes));
+	delete_old_objects(disk);
 	r = db_commit(&transaction);
 	if (r < 0)
 		return r;

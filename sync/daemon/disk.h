@@ -61,8 +61,8 @@ int disk_log_replace(struct disk *disk, const struct string_list *lines);
 int disk_log_mark_applied(struct disk *disk);
 
 struct digest object_digest(const void *bytes, size_t nr);
-/* Returns a policy object, or NULL if this host lacks it. The bytes stay valid until DISK_OBJECTS
- * other objects have been requested. */
+/* Returns a policy object, or NULL if this host lacks it. The bytes stay valid while two other
+ * objects are requested. */
 const uint8_t *disk_object_get(struct disk *disk, const struct digest *name, uint32_t *nr);
 /* Stores a policy object. Returns -EBADMSG if its hash is not `name`. */
 int disk_object_put(struct disk *disk, const struct digest *name, const uint8_t *bytes,

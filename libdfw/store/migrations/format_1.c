@@ -198,10 +198,22 @@ static int import_members(struct import *import)
 
 /* ---- Policies -------------------------------------------------------------------------------- */
 
+/* The migrations of policies expect the table that release 0.4 had. */
+static int64_t import_files(struct db *db, const struct policy_bundle *bundle)
+{
+	int64_t id;
+
+	db_get_int(db, &id, "INSERT INTO policy_texts VALUES (NULL, 0, ?) RETURNING id",
+		   DB_RECORD(bundle_file_list, &bundle->files));
+	return id;
+}
+
 static int import_generation(struct import *import, const char *name, uint32_t active)
 {
 	_cleanup_arena_ struct arena arena = {};
 	struct policy_generation saved;
+	enum revision_state state = REVISION_INACTIVE;
+	int64_t texts, previous_texts = 0;
 	json_t *json, *confirm;
 	const int r = read_json(import, name, &json);
 
@@ -212,9 +224,12 @@ static int import_generation(struct import *import, const char *name, uint32_t a
 		json_object_set(confirm, "previous", json_object_get(confirm, "former"));
 	if (record_decode(policy_generation, json, &arena, &saved) < 0)
 		return damaged(name);
-	return saved_policy_write(import->db, &saved,
-				  saved.policy.generation == active ? REVISION_ACTIVE
-								    : REVISION_INACTIVE);
+	texts = import_files(import->db, &saved.policy.bundle);
+	if (saved.confirm)
+		previous_texts = import_files(import->db, &saved.confirm->previous.bundle);
+	if (saved.policy.generation == active)
+		state = REVISION_ACTIVE;
+	return saved_description_write(import->db, &saved, state, texts, previous_texts);
 }
 
 static int import_generations(struct import *import)
@@ -377,11 +392,15 @@ int format_1_import(const char *directory, struct db *db)
 	struct import import = {.directory = directory, .db = db};
 	int r = db_begin(db, DB_WRITE, &transaction);
 
+	if (r == 0)
+		r = db_run(db, "CREATE TABLE policy_texts (id INTEGER PRIMARY KEY, hash, files)");
 	for (size_t i = 0; i < ARRAY_SIZE(steps) && r == 0; i++)
 		r = steps[i](&import);
 	arena_free(&import.arena);
 	if (r == 0)
 		r = old_policies_convert(db);
+	if (r == 0)
+		r = migrate_texts_to_blocks(db);
 	if (r == 0)
 		r = migrate_vports_to_inventory(db);
 	if (r < 0)

@@ -22,4 +22,14 @@ int migrate_to_inventory(struct db *db);
 /* Does that for the vports of this host alone. */
 int migrate_vports_to_inventory(struct db *db);
 
+/* The table of libdfw/store/blocks.h. */
+#define BLOCKS_SCHEMA                                                                        \
+	"CREATE TABLE blocks (id INTEGER PRIMARY KEY, hash INTEGER, content BLOB NOT NULL);" \
+	"CREATE INDEX blocks_by_hash ON blocks (hash);"
+
+/* Moves the rows of `policy_texts` into `bundles`, and drops that table. */
+[[nodiscard]] int migrate_texts_to_blocks(struct db *db);
+/* Likewise moves those of `whole_objects` into `objects`. */
+[[nodiscard]] int migrate_objects_to_blocks(struct db *db);
+
 #endif

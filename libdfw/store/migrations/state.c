@@ -37,5 +37,9 @@ const struct db_migration state_db_migrations[] = {
 	 .convert = migrate_to_inventory},
 	{.sql = "DROP TABLE former_vports; DELETE FROM settings WHERE key GLOB 'machine/*'"},
 	{.convert = old_policies_convert},
+	/* The packed files of a generation, as a block list. `revisions` refers to their id. */
+	{.sql = BLOCKS_SCHEMA
+	 "CREATE TABLE bundles (id INTEGER PRIMARY KEY, checksum INTEGER, blocks BLOB NOT NULL)",
+	 .convert = migrate_texts_to_blocks},
 	{},
 };

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "common/base/hash.h"
 #include "common/base/json.h"
 #include "selftests/support/sync_sim/policy.h"
 #include "sync/hash.h"
@@ -264,13 +265,19 @@ void page_call_step(struct world *world, struct page_call *call)
 
 /* ---- Objects and the kernel ------------------------------------------------------------------ */
 
-/* The object of a policy: its serial number, over and over. Every other one needs two chunks. */
+/* The object of a policy: its serial number over and over, and then what all have in common. Some
+ * need two chunks, and so do some of their deltas. */
 static const uint8_t *object_bytes(uint32_t serial, uint32_t *nr)
 {
-	static uint8_t bytes[40000];
+	static uint8_t objects[WORLD_POLICIES][48000];
+	uint8_t *bytes = objects[serial % WORLD_POLICIES];
+	const size_t own_bytes = serial % 2 ? 34000 : 100;
 
-	*nr = serial % 2 ? sizeof(bytes) : 500;
-	memset(bytes, (int)serial, *nr);
+	*nr = serial % 4 == 1 ? 500 : sizeof(objects[0]);
+	if (bytes[0])
+		return bytes;
+	for (size_t i = 0; i < *nr; i++)
+		bytes[i] = (uint8_t)(i < own_bytes ? serial + 1 : hash_mix(i));
 	return bytes;
 }
 

@@ -16,9 +16,8 @@
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"
 
-#define OBJECT_MAX   (16 << 20) /* the largest object that the core transfers */
-#define TIMEOUT_MS   10000	/* an apply waits this long for the previous one, and for dfwd */
-#define ASK_FIRST_MS 50		/* a waiting command asks other hosts at growing intervals */
+#define TIMEOUT_MS   10000 /* an apply waits this long for the previous one, and for dfwd */
+#define ASK_FIRST_MS 50	   /* a waiting command asks other hosts at growing intervals */
 #define ASK_LAST_MS  1000
 #define AGAIN_MS     50
 #define LEARN_MS     3000  /* the wait for the cluster log of live hosts */
@@ -535,21 +534,57 @@ static int refuse_writing(const struct syncd *d)
 		d->cluster.config.name);
 }
 
+struct old_host {
+	const struct syncd *d;
+	uint32_t host;
+};
+
+static void find_old_host(void *data, const struct member_record *member)
+{
+	struct old_host *old = data;
+	struct host_info info;
+
+	if (member->state != MEMBER_LEFT && !signatures_revoked(old->d, member->host) &&
+	    sync_host_info(old->d->cluster.sync, member->host, &info) == 0 &&
+	    !info.takes_large_objects)
+		old->host = member->host;
+}
+
+static int check_object_size(const struct syncd *d, size_t bytes)
+{
+	const struct coded_error *code =
+		CODED(INVALID, .detail = "the whole policy would be too long");
+	struct old_host old = {.d = d};
+	char name[WIRE_TEXT_LEN];
+
+	if (bytes > OBJECT_MAX)
+		return with_code(code, fail(-EINVAL,
+					    "the policy is longer than the %u MiB that a cluster "
+					    "accepts",
+					    OBJECT_MAX >> 20));
+	if (bytes > OBJECT_MAX_0_9)
+		sync_each_member(d->cluster.sync, find_old_host, &old);
+	if (!old.host)
+		return 0;
+	return with_code(code, fail(-EINVAL,
+				    "the policy is longer than the %u MiB that host %s accepts "
+				    "until it is upgraded; with --confirm it counts twice",
+				    OBJECT_MAX_0_9 >> 20, cluster_host_name(d, old.host, name)));
+}
+
 static int keep_object(struct syncd *d, const struct policy_generation *generation,
 		       struct digest *name)
 {
 	_cleanup_json_ json_t *object = record_encode(policy_generation, generation);
 	_cleanup_free_ char *text = json_dumps(object, JSON_COMPACT | JSON_SORT_KEYS);
 	const size_t nr = text ? strlen(text) : 0;
+	int r;
 
 	if (!text)
 		return fail_errno(-ENOMEM, "the policy");
-	if (nr > OBJECT_MAX) {
-		return with_code(CODED(INVALID, .detail = "the whole policy would be too long"),
-				 fail(-EINVAL,
-				      "the policy is longer than the %d MiB that a cluster accepts",
-				      OBJECT_MAX >> 20));
-	}
+	r = check_object_size(d, nr);
+	if (r < 0)
+		return r;
 	*name = object_digest(text, nr);
 	revisions_remember(d, name, generation);
 	return disk_object_put(&d->disk, name, (const uint8_t *)text, (uint32_t)nr);
