@@ -73,14 +73,18 @@ say = @$(if $(V),true,printf '  %-7s %s\n' $(1) $(2))
 # and sometimes wrongly.
 WARNINGS := -Wall -Wextra $(if $(WERROR),-Werror)
 CPPFLAGS += -Iinclude -I. -I$(B) -D_GNU_SOURCE -DDFW_VERSION='"$(VERSION)"'
-# -g1 keeps only the line numbers, and builds faster.
-DEBUG_INFO ?= -g
+# -g1 keeps only the line numbers. With -g, a debugger also shows variables.
+DEBUG_INFO ?= -g1
 CFLAGS ?= -O2 $(DEBUG_INFO)
-LDFLAGS ?= -Wl,-z,relro -Wl,-z,now
+LDFLAGS += -Wl,-z,relro -Wl,-z,now
 # It needs optimisation, and sanitizers cannot see through the calls that it fortifies.
 HARDENING := -fhardened
+# The programs record their options, for selftests/packaging/hardened.sh.
+CFLAGS += -frecord-gcc-switches
 # Padding is zeroed since structs are hashed, sent, and used as the keys of maps.
 CFLAGS += -std=gnu23 -fstrict-flex-arrays=3 -fzero-init-padding-bits=all
+# The tests link the same objects into a shared library.
+CFLAGS += -fPIC -fno-semantic-interposition
 CFLAGS += -Wshadow $(WARNINGS) -MMD -MP
 # The architecture, as libbpf's headers name it.
 MACHINE = $(firstword $(subst -, ,$(shell $(CC) -dumpmachine)))
@@ -188,9 +192,9 @@ $(call say,$(1),$<)
 @printf '%s\n' $(2) -c $< -o $@ >$@.cmd
 $(Q)$(2) $(if $(filter $(GENERATED),$<),$(GENERATED_CFLAGS)) -c $< -o $@
 endef
-$(B)/obj/compiler-checked:
+$(B)/obj/compiler-checked: tools/gcc.sh
 	$(Q)CC='$(CC)' tools/gcc.sh && mkdir -p $(@D) && touch $@
-$(B)/obj/%.o: %.c | $(B)/obj/compiler-checked
+$(B)/obj/%.o: %.c $(B)/obj/compiler-checked
 	$(call compile,CC,$(CC) $(CPPFLAGS) $(HARDENING) $(CFLAGS))
 $(B)/%.bpf.o: %.bpf.c
 	$(call compile,BPF,$(CLANG) $(BPF_CFLAGS))
@@ -299,11 +303,11 @@ rpm: all ## make RPM packages in build/rpm (rpmbuild)
 
 include selftests/Makefile
 
-LINKER = $(CC) $(CFLAGS) $(LINK_FLAGS)
+LINKER = $(CC) $(CFLAGS) -pie $(LINK_FLAGS)
 $(LINKED):
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
-	$(Q)$(LINKER) $(LDFLAGS) $(WRAPS) -o $@ $(filter %.o,$^) -Wl,--as-needed \
+	$(Q)$(LINKER) $(LDFLAGS) $(WRAPS) -o $@ $(filter %.o %.so,$^) -Wl,--as-needed \
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LDLIBS)
 
 # The archives are thin: they only name their objects.

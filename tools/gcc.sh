@@ -3,7 +3,7 @@
 #
 # gcc.sh [--fetch]: fails unless the C compiler is GCC 16 or later. Debian 12 and 13 have none, so
 # --fetch takes it from conda-forge if CC is not set. It goes into build/gcc, whose folder default/
-# comes first in the Makefile's PATH.
+# comes first in the Makefile's PATH. A change of this script compiles everything anew.
 set -euo pipefail
 RELEASE=16
 FOLDER=$(cd "$(dirname "$0")/.." && pwd)/build/gcc

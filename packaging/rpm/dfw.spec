@@ -3,6 +3,8 @@
 # file lists and the removal script come from packaging/debian.
 %global debug_package %{nil}
 %global _build_id_links none
+# The Makefile hardens the programs by -fhardened, which the distribution's flags would override.
+%undefine _auto_set_build_flags
 # Only the hooks need Python, and they are optional.
 %global __requires_exclude ^/usr/bin/python3$
 %global lists %{?tree}%{!?tree:.}/packaging/debian
