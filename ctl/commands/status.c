@@ -42,12 +42,6 @@ static void flow_lines(struct table *table, const struct dfwd_status *dfwd)
 			   "%" PRIu64 " of at most %" PRIu64 " flows", dfwd->fullest->live_flows,
 			   dfwd->fullest->max_flows);
 	list_for_each (one, &dfwd->crowded)
-		if (one->answers_lost_ago_s.set)
-			table_line(table, "half-open-limit", COLOR_YELLOW,
-				   "%s has evicted unanswered flows, and drops answers: raise "
-				   "max-half-open in its profile",
-				   one->vport);
-	list_for_each (one, &dfwd->crowded)
 		if (dfw_flows_near_limit(one->live_flows, one->max_flows))
 			table_line(table, "near-flow-limit", COLOR_YELLOW,
 				   "%s has %" PRIu64 " of at most %" PRIu64
@@ -111,14 +105,6 @@ static void open_lines(struct table *table, const struct host_status *status)
 	list_for_each (vport, &status->monitoring) {
 		table_line(table, "monitoring", COLOR_YELLOW, "vport %s drops nothing", *vport);
 	}
-	list_for_each (vport, &status->dfwd.covered) {
-		table_line(table, "cut off", COLOR_YELLOW, "vport %s: %s is blocked by `block %s`",
-			   vport->vport, vport->address, vport->block);
-	}
-	list_for_each (vport, &status->rule_gaps) {
-		table_line(table, "rule gap", COLOR_YELLOW, "vport %s: %s", vport->vport,
-			   vport->text);
-	}
 	list_for_each (vm, &status->dfwd.overridden) {
 		table_line(table, "warning", COLOR_YELLOW, "VM %s: %s", vm->key, vm->value);
 	}
@@ -134,11 +120,6 @@ static void open_lines(struct table *table, const struct host_status *status)
 			"vport %s: release 0.6 has made it without an address, so it learns none "
 			"until `dfwctl vport set %s --learn`",
 			*vport, *vport);
-	}
-	list_for_each (vport, &status->dfwd.without_address) {
-		table_line(table, "warning", COLOR_YELLOW,
-			   "vport %s has no known address, so rule %s does not match it as a peer",
-			   vport->key, vport->value);
 	}
 	list_for_each (vport, &status->quarantined) {
 		table_line(table, "quarantined", COLOR_RED, "vport %s", *vport);

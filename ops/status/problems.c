@@ -235,7 +235,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 	list_for_each (one, &status->open)
 		add_problem(about(at, one->vport), PROBLEM_VPORT_OPEN, "%s", one->why);
 	list_for_each (one, &status->blocked_vports)
-		add_problem(about(at, one->vport), PROBLEM_VPORT_BLOCKED,
+		add_problem(about(at, one->vport), PROBLEM_VPORT_CLOSED,
 			    "it drops everything: dfwd is not attached to %s",
 			    string_or(one->dev, "?"));
 	list_for_each (one, &dfwd->held)
@@ -269,7 +269,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(at, PROBLEM_HOST_BLOCKED, "host %s at %s is blocked by `block %s`",
 			    one->name, one->address, one->block);
 	list_for_each (one, &dfwd->covered)
-		add_problem(about(at, one->vport), PROBLEM_VPORT_BLOCKED,
+		add_problem(about(at, one->vport), PROBLEM_ADDRESS_BLOCKED,
 			    "its address %s is blocked by `block %s`: unblock that, or load its "
 			    "list with --replace and --except",
 			    one->address, one->block);
@@ -309,7 +309,10 @@ void judge_devices(struct findings at, const struct host_status *status)
 		judge_steering(about(at, one->name), one);
 	list_for_each (one, &dfwd->not_steered)
 		add_problem(about(at, one->key), PROBLEM_NOT_STEERED,
-			    "its packets are neither mirrored nor inspected: %s", one->value);
+			    "its packets are not mirrored: %s", one->value);
+	list_for_each (one, &dfwd->not_inspected)
+		add_problem(about(at, one->key), PROBLEM_NOT_INSPECTED,
+			    "its packets are not inspected: %s", one->value);
 	list_for_each (one, &dfwd->unguarded)
 		if (!one->blocked)
 			add_problem(about(at, one->device), PROBLEM_UNGUARDED,
@@ -323,6 +326,16 @@ void judge_devices(struct findings at, const struct host_status *status)
 			"until dfwd has started, the host's own vport denies more than its policy, "
 			"since nftables lacks the host names or the large group of rule %s",
 			dfwd->inexact_at_boot);
+	list_for_each (one, &dfwd->open_hosts)
+		add_problem(about(at, one->key), PROBLEM_HOST_OPEN, "it protects nothing: %s",
+			    one->value);
+	list_for_each (one, &dfwd->lost_zones)
+		add_problem(
+			at, PROBLEM_ZONE_MISSING,
+			"rule %s may deny more or allow less, since the time zone %s is missing",
+			one->key, one->value);
+	if (dfwd->other_firewall)
+		add_problem(at, PROBLEM_OTHER_FIREWALL, "%s", dfwd->other_firewall);
 	if (dfwd->node_open)
 		add_problem(at, PROBLEM_NODE_OPEN,
 			    "the firewall is enabled in Proxmox VE, but neither pve-firewall nor "
@@ -580,8 +593,7 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 bool problem_is_urgent(enum problem problem)
 {
 	return problem_kinds[problem].is_error || problem == PROBLEM_ADDRESS_REFUSED ||
-	       problem == PROBLEM_ADDRESS_LIMIT || problem == PROBLEM_ADDRESS_UNGRANTED ||
-	       problem == PROBLEM_INSPECTOR_BUSY;
+	       problem == PROBLEM_ADDRESS_UNGRANTED;
 }
 
 struct reported_problem_list problems_report(struct arena *arena,

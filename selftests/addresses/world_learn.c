@@ -398,7 +398,7 @@ static void test_limits(void)
 		}
 		CHECK(!has_logged("has ended"));
 		CHECK(sends(1, 10));
-		CHECK(shows("status", "has learned 28 addresses, and has no room"));
+		CHECK(fails("status", 1, "has learned 28 addresses, and has no room"));
 	}
 	TEST("an address ends after `learned-seconds` without an answer, and not before")
 	{

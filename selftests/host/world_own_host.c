@@ -76,6 +76,20 @@ static void test_adding(void)
 		wait_seconds(4);
 		CHECK(!reaches_host(20, 23));
 	}
+	TEST("status fails while its device has another name, or is a port of a bridge")
+	{
+		CHECK(does("status"));
+		strcpy(nic->name, "m0np0");
+		kernel_announce_device(nic);
+		CHECK(soon_ends_with("status", 1, "host-open: hv: *m0 does not exist"));
+		strcpy(nic->name, "m0");
+		nic->bridge = if_nametoindex("br0");
+		kernel_announce_device(nic);
+		CHECK(soon_ends_with("status", 1, "host-open: hv: *m0 is a port of br0"));
+		nic->bridge = 0;
+		kernel_announce_device(nic);
+		CHECK(soon_shows("status", "hv protects m0"));
+	}
 	TEST("other changes need no confirmation, but a return from monitor mode does")
 	{
 		CHECK(does("vport set hv --tag role=host") && does("vport set hv --mode monitor"));

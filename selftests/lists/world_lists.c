@@ -450,7 +450,8 @@ static void test_untidy_input(void)
 	{
 		CHECK(does("block --replace 10.77.0.2/31"));
 		CHECK(does("status") && !strstr(printed, "is blocked"));
-		CHECK(adds_vport(2, "") && shows("status", "vm2*10.77.0.2 is blocked"));
+		CHECK(adds_vport(2, "") &&
+		      fails("status", 1, "address-blocked: vm2*10.77.0.2 is blocked"));
 		CHECK(does("block --replace 10.77.0.2/31 10.77.0.47") && !reaches(47, 1, 80));
 	}
 	TEST("a NUL or an open quote does not cut a file of vports or of rules short")

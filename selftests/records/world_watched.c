@@ -171,6 +171,9 @@ static void test_zones(void)
 		CHECK(soon_reaches(20, 2, 22, true) && dfwd_restarts());
 		CHECK(is_open(1, 22) && !is_open(1, 24));
 		on(0);
+		CHECK(soon_ends_with(
+			"status", 1,
+			"zone-missing: host h1*default/r*Europe/Berlin*tzdata-legacy"));
 	}
 	TEST("the writer can change other rules without the zone, but cannot use it anew")
 	{

@@ -49,7 +49,7 @@ it "status fails" not saying ctl status
 it "...names the vport" says 'vm1.*refused new flows.*200' status
 it "...and the cure" says 'raise .?max-flows' status
 
-is_blamed() { says 'vm1 has evicted.*raise max-half-open' status; }
+is_blamed() { says 'error +half-open-limit: vm1: .*evicted.*raise max-half-open' status; }
 must "the VM's queries outnumber max-half-open" loses 0 query 10000 1000
 it "their evictions are counted without an exporter" says '"flows_unreported": *[1-9]' \
     -j vport show vm1
