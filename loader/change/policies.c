@@ -266,7 +266,7 @@ static int parse_update(struct policies *policies, struct arena *arena,
 	if (update->force.set && !update->force.value && policy_is_void(*policy))
 		return fail(-EINVAL, "%s: " POLICY_VOID_TEXT, next->policy.bundle.main);
 	/* The API has checked an editor's part, but not beside the latest of all others. */
-	if (update->author.by_editor && policies->realised->policy &&
+	if ((update->author.by_editor || update->closes_no_tier) && policies->realised->policy &&
 	    policy_new_fault(policies->realised->policy, *policy))
 		return fail_invalid("the change collides with the rest of the policy");
 	policy_inherit_ids(*policy, policies->realised->policy);

@@ -274,6 +274,18 @@ static int probe_policy(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(policy_probe, probe_policy);
 
+static int probe_delta(const struct dfwd_request *request, struct arena *arena,
+		       const struct policy_delta *delta, struct policy_probe_result *result)
+{
+	struct policy_bundle bundle;
+
+	if (preflight_apply_delta(request->d->instance.db, arena, delta, &bundle))
+		return probe_policy(request, arena, &bundle, result);
+	result->lacks_base = true;
+	return 0;
+}
+DFWD_SERVES(policy_probe_delta, probe_delta);
+
 static int find_ending_flows(const struct dfwd_request *request, struct arena *arena,
 			     const struct dated_policy *tried, struct host_dry_run *result)
 {

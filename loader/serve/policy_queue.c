@@ -61,7 +61,7 @@ static enum call_kind kind_of_call(const struct operation *operation)
 {
 	if (operation == OPERATION(policy_flows) || operation == OPERATION(policy_try))
 		return CALL_DRY_RUN;
-	if (operation == OPERATION(policy_probe))
+	if (operation == OPERATION(policy_probe) || operation == OPERATION(policy_probe_delta))
 		return CALL_PROBE;
 	if (operation == OPERATION(policy_write) || operation == OPERATION(follower_write) ||
 	    operation == OPERATION(link_policy_check))
@@ -335,7 +335,7 @@ static void wake_loop(void *data, uint32_t events)
 static void keep_for_next_step(struct policy_queue *queue, struct sandbox_task *task,
 			       const struct operation *step)
 {
-	if (step != OPERATION(policy_probe) && step != OPERATION(link_policy_check) &&
+	if (kind_of_call(step) != CALL_PROBE && step != OPERATION(link_policy_check) &&
 	    step != OPERATION(link_policy_prepare))
 		return;
 	sandbox_task_free(&queue->rollout);

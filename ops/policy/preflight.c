@@ -2,13 +2,22 @@
 /* Checks that the other hosts of a cluster can follow a new policy: that they can parse it, have
  * disk space for it, and have the right time. */
 #include "libdfw/model/policy/bundle.h"
+#include "libdfw/model/policy/packed_files.h"
 #include "libdfw/pins/event_text.h"
+#include "libdfw/store/policies.h"
+#include "common/encoding/codec_text.h"
+#include "ops/policy/revisions.h"
 #include "ops/policy/preflight.h"
+#include "ops/rpc/instance.h"
 
 #define TIMEOUT_MS     1500
 #define TRY_TIMEOUT_MS 60000
 
+constexpr size_t PACKED_MAX_BYTES = 64 << 20;
+constexpr size_t ASKED_IN_TURN_MAX = 3; /* hosts; if more need the whole policy, all get it */
+
 RECORD_DEFINE(host_health, HOST_HEALTH_FIELDS);
+RECORD_DEFINE(policy_delta, POLICY_DELTA_FIELDS);
 RECORD_DEFINE(policy_outline, POLICY_OUTLINE_FIELDS);
 RECORD_DEFINE(policy_probe_result, POLICY_PROBE_RESULT_FIELDS);
 
@@ -24,6 +33,15 @@ const struct operation operation_host_health = {
 const struct operation operation_policy_probe = {
 	.name = "policy-probe",
 	.signature = signature_of_policy_probe,
+	.route = ROUTE_ALL,
+	.allowed_hosts = OPERATOR_HOST,
+	.runner = IN_DFWD,
+	.timeout_ms = TIMEOUT_MS,
+};
+
+const struct operation operation_policy_probe_delta = {
+	.name = "policy-probe-delta",
+	.signature = signature_of_policy_probe_delta,
 	.route = ROUTE_ALL,
 	.allowed_hosts = OPERATOR_HOST,
 	.runner = IN_DFWD,
@@ -89,21 +107,128 @@ static bool is_faulty(const struct policy_bundle *bundle)
 	return bundle_parse(bundle, &policy, &errors) < 0;
 }
 
-/* Sends the policy to the other hosts, and returns their answers; none after a failure. */
-static struct policy_probe_answers probe_hosts(const struct dfw_context *context,
-					       struct arena *arena,
-					       const struct policy_bundle *bundle)
+/* ---- Asking the other hosts ------------------------------------------------------------------ */
+
+struct probed_hosts {
+	LIST_OF(struct policy_probe_answer);
+};
+
+/* Describes the policy by its difference from the active one. Returns false if there is none. */
+static bool make_delta(const char *instance, struct arena *arena,
+		       const struct policy_bundle *bundle, struct policy_delta *delta)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	struct packed_files before, after;
+	struct policy_generation base;
+	struct byte_span bytes;
+	json_t *text;
+
+	if (revisions_read(instance, 0, &scratch, &base) < 0)
+		return false;
+	before = packed_files_make(&scratch, &base.policy.bundle.files);
+	after = packed_files_make(&scratch, &bundle->files);
+	bytes = delta_make(&scratch, before.text, after.text);
+	text = encoded_to_text(&(struct encoded){(uint8_t *)bytes.data, bytes.bytes, bytes.bytes});
+	*delta = (struct policy_delta){.main = bundle->main,
+				       .base = base.policy.generation,
+				       .delta = json_string_value(arena_take_json(arena, text)),
+				       .checksum = after.checksum};
+	return true;
+}
+
+bool preflight_apply_delta(struct db *db, struct arena *arena, const struct policy_delta *delta,
+			   struct policy_bundle *bundle)
+{
+	_cleanup_(encoded_free) struct encoded decoded = {};
+	struct packed_files packed = {.checksum = delta->checksum};
+	_cleanup_arena_ struct arena scratch = {};
+	struct policy_generation base;
+
+	if (!encoded_from_text(delta->delta, strlen(delta->delta), &decoded) ||
+	    saved_policy_read(db, delta->base, &scratch, &base) < 0)
+		return false;
+	if (delta_apply(arena, packed_files_make(&scratch, &base.policy.bundle.files).text,
+			(struct byte_span){decoded.data, decoded.bytes}, PACKED_MAX_BYTES,
+			&packed.text) < 0)
+		return false;
+	*bundle = (struct policy_bundle){.main = delta->main};
+	return packed_files_read(arena, &packed, &bundle->files);
+}
+
+/* Sends the hosts a delta, and adds their answers. Returns those that need the whole policy: they
+ * lack its base, or have refused the request, as release 0.9 does. */
+static struct string_list probe_by_delta(const struct dfw_context *others, struct arena *arena,
+					 const struct policy_delta *delta,
+					 struct probed_hosts *answers)
+{
+	struct policy_probe_delta_answers gathered = {};
+	struct dfw_context asked = *others;
+	struct string_list needy = {};
+	const json_t *missing;
+	size_t i;
+
+	asked.reply = arena_take_json(arena, json_object());
+	if (operation_gather(policy_probe_delta, &asked, arena, delta, &gathered) < 0)
+		return needy;
+	list_for_each (answer, &gathered)
+		if (answer->result->lacks_base)
+			*list_push(arena, &needy) = answer->origin.host;
+		else
+			*list_push(arena, answers) =
+				(struct policy_probe_answer){answer->origin, answer->result};
+	json_array_foreach (json_object_get(asked.reply, "missing"), i, missing) {
+		const enum error_code code = reply_code(missing);
+
+		if (json_text(missing, "host") && code != ERROR_HOST_DOWN &&
+		    code != ERROR_HOST_SILENT && code != ERROR_BUSY)
+			*list_push(arena, &needy) = json_text(missing, "host");
+	}
+	return needy;
+}
+
+/* Sends the whole policy to the context's hosts, and adds their answers. */
+static void probe_whole(const struct dfw_context *context, struct arena *arena,
+			const struct policy_bundle *bundle, struct probed_hosts *answers)
+{
+	struct policy_probe_answers gathered = {};
+
+	if (operation_gather(policy_probe, context, arena, bundle, &gathered) < 0)
+		return;
+	list_for_each (answer, &gathered)
+		*list_push(arena, answers) = *answer;
+}
+
+/* Has the other hosts parse the policy, and returns the answers of those that give one. */
+static struct probed_hosts probe_hosts(const struct dfw_context *context, struct arena *arena,
+				       const struct policy_bundle *bundle)
 {
 	const struct dfw_context others = {
 		.instance = context->instance, .user = context->user, .others = true};
-	struct policy_probe_answers answers = {};
-	int r = operation_gather(policy_probe, &others, arena, bundle, &answers);
+	struct dfw_context one = {.instance = context->instance, .user = context->user};
+	struct probed_hosts answers = {};
+	struct policy_delta delta;
+	struct string_list needy;
 
-	failure_forget();
-	if (r < 0)
+	if (!in_cluster(context->instance))
+		return answers;
+	if (!make_delta(context->instance, arena, bundle, &delta)) {
+		probe_whole(&others, arena, bundle, &answers);
+		return answers;
+	}
+	needy = probe_by_delta(&others, arena, &delta, &answers);
+	if (needy.nr > ASKED_IN_TURN_MAX) {
 		answers.nr = 0;
+		probe_whole(&others, arena, bundle, &answers);
+		return answers;
+	}
+	list_for_each (host, &needy) {
+		one.host = *host;
+		probe_whole(&one, arena, bundle, &answers);
+	}
 	return answers;
 }
+
+/* ---- The checks ------------------------------------------------------------------------------ */
 
 static void add_blocker(struct arena *arena, struct host_blocker_list *blockers, const char *host,
 			const char *text)
@@ -124,9 +249,10 @@ int preflight_policy(const struct dfw_context *context, struct arena *arena,
 		     const struct policy_bundle *bundle, struct force *force,
 		     struct host_blocker_list *blockers)
 {
-	const struct policy_probe_answers answers = probe_hosts(context, arena, bundle);
+	const struct probed_hosts answers = probe_hosts(context, arena, bundle);
 	size_t bytes = 0;
 
+	failure_forget();
 	list_for_each (file, &bundle->files)
 		bytes += strlen(file->text);
 	list_for_each (answer, &answers)

@@ -89,6 +89,8 @@ RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 	F(u64, editor_classes, VIEWER, "their number")                                             \
 	F(boolean, skips_newer, VIEWER, "the newest generation may be left out, if it is lost",    \
 	  .omit_empty = true)                                                                      \
+	F(boolean, closes_no_tier, VIEWER, "refuse a tenant's part that does not build",           \
+	  .omit_empty = true)                                                                      \
 	F(boolean, allow_lost_denial, VIEWER, "skip that check", .omit_empty = true)               \
 	F(boolean, allow_void_denial, VIEWER, "skip that check", .omit_empty = true)               \
 	F(boolean, allow_lockout, VIEWER, "skip the lockout check")
