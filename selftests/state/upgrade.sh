@@ -15,7 +15,7 @@ reason_build() (
     local line='X(ONE_MORE, one_more, "one-more", "a test", "nothing")'
     mkdir -p "$TMP/tree/build" && cd "$TMP/tree" &&
         cp -a "$ROOT"/{Makefile,bpf,common,ctl,include,libdfw,loader,packaging,policy,sync} . &&
-        cp -a "$ROOT"/{export,follow,import,ops,server} . &&
+        cp -a "$ROOT"/{export,follow,import,ops,server,tools} . &&
         cp -a "$ROOT/selftests" . &&
         cp -a "$ROOT"/build/{bpf,obj,policy} build/ &&
         sed -i "/^#define DFW_REASONS/,/[^\\]\$/ s/[^\\]\$/& $line/" include/dfw/reason.h &&
