@@ -64,8 +64,11 @@ void nsx_survey_vms(struct nsx_writer *writer)
 		list_for_each (segment, &(*vm)->segments) {
 			const char *project = nsx_project_of(arena, *segment);
 
-			if (project)
-				hash_table_add_name(arena, &writer->projects, project, writer);
+			if (!project)
+				continue;
+			hash_table_add_name(arena, &writer->tenants, project, writer);
+			hash_table_add_name(arena, &writer->tenants, nsx_tenant_of(arena, *segment),
+					    writer);
 		}
 	}
 }

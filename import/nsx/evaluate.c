@@ -122,12 +122,15 @@ static enum nsx_truth condition_holds(const json_t *condition, const struct nsx_
 /* Whether the VM is visible from the space in which the object lies. */
 static bool is_in_space(const json_t *object, const struct nsx_vm *vm)
 {
-	const char *path = json_text_or(object, "path", ""), *infra = strstr(path, "/infra/");
+	const char *path = json_text_or(object, "path", ""), *end = strstr(path, "/infra/");
+	const char *vpcs = strstr(path, "/vpcs/");
 
-	if (!begins_with(path, "/orgs/") || !infra)
+	if (vpcs)
+		end = strchr(vpcs + strlen("/vpcs/"), '/');
+	if (!begins_with(path, "/orgs/") || !end)
 		return true;
 	list_for_each (segment, &vm->segments)
-		if (strncmp(*segment, path, (size_t)(infra - path) + 1) == 0)
+		if (strncmp(*segment, path, (size_t)(end - path) + 1) == 0)
 			return true;
 	return false;
 }
@@ -196,6 +199,8 @@ static enum nsx_truth segment_has(const json_t *segment, struct subject_end who)
 
 		truth = either(truth, range_has(json_text_or(subnet, "network", gateway), who));
 	}
+	json_array_foreach (json_object_get(segment, "ip_addresses"), i, subnet)
+		truth = either(truth, range_has(string_or(json_string_value(subnet), ""), who));
 	return truth;
 }
 
@@ -567,6 +572,8 @@ static void place_sections(struct nsx_evaluator *evaluator, const char *category
 
 		if (!begins_with(path, "/global-infra/") && !begins_with(path, "/orgs/"))
 			path = "/infra/";
+		else if (strstr(path, "/vpcs/"))
+			path = "/vpcs/";
 		if (nsx_text_is(section, "category", category) && begins_with(path, space) &&
 		    is_default == defaults)
 			*list_push(&evaluator->export->firewall->arena, &sections) = section;
@@ -585,7 +592,9 @@ struct nsx_evaluator nsx_evaluator_of(const struct nsx_export *export, size_t nr
 		place_sections(&evaluator, categories[i], "/global-infra/", false);
 		place_sections(&evaluator, categories[i], "/infra/", false);
 		place_sections(&evaluator, categories[i], "/orgs/", false);
+		place_sections(&evaluator, categories[i], "/vpcs/", false);
 	}
+	place_sections(&evaluator, "Application", "/vpcs/", true);
 	place_sections(&evaluator, "Application", "/orgs/", true);
 	place_sections(&evaluator, "Application", "/global-infra/", true);
 	place_sections(&evaluator, "Application", "/infra/", true);

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Collects the objects of NSX from answers of its Policy API: the whole tree of
  * /policy/api/v1/infra, lists of single kinds and their pages, or a file that nests such lists. */
+#include <fnmatch.h>
+
 #include "import/nsx/export.h"
 #include "import/nsx/spelling.h"
 #include "common/base/addr.h"
@@ -10,8 +12,9 @@
 #define PAGES	  "(pages)"
 #define LISTS_VMS "virtual_machines"
 #define PROJECTS  "/projects/"
+#define VPCS	  "/vpcs/"
 /* The resource types that only hold other objects. The hierarchical API's begin with "Child". */
-#define CONTAINERS "Infra GlobalInfra Domain OrgRoot Org Project"
+#define CONTAINERS "Infra GlobalInfra Domain OrgRoot Org Project Vpc"
 
 /* The resource types that count, and the JSON keys of lists whose objects may omit theirs. A
  * request that creates objects has no paths: `folder` is where they get theirs, below /infra. */
@@ -84,10 +87,46 @@ const char *nsx_project_of(struct arena *arena, const char *path)
 	return arena_copy(arena, id, strcspn(id, "/"));
 }
 
+const char *nsx_vpc_of(struct arena *arena, const char *path)
+{
+	const char *project = nsx_project_of(arena, path), *id;
+
+	if (!project)
+		return nullptr;
+	id = strstr(path, PROJECTS) + strlen(PROJECTS) + strlen(project);
+	if (!begins_with(id, VPCS))
+		return nullptr;
+	id += strlen(VPCS);
+	return arena_printf(arena, "%s/%.*s", project, (int)strcspn(id, "/"), id);
+}
+
+const char *nsx_tenant_of(struct arena *arena, const char *path)
+{
+	return string_or(nsx_vpc_of(arena, path), nsx_project_of(arena, path));
+}
+
+bool nsx_space_is_known(const char *path)
+{
+	static const char *const spaces[] = {"/infra", "/global-infra", "/orgs/*/projects/*/infra",
+					     "/orgs/*/projects/*/vpcs/*"};
+
+	if (!path || fnmatch("/*", path, FNM_PATHNAME) == 0)
+		return true;
+	for (size_t i = 0; i < ARRAY_SIZE(spaces); i++)
+		if (fnmatch(spaces[i], path, FNM_PATHNAME | FNM_LEADING_DIR) == 0)
+			return true;
+	return false;
+}
+
 /* ---- Reading --------------------------------------------------------------------------------- */
 
 static const struct nsx_kind *kind_named(const char *name)
 {
+	/* These are a VPC's segments. */
+	if (streq(name, "VpcSubnet"))
+		name = "Segment";
+	if (streq(name, "VpcSubnetPort"))
+		name = "SegmentPort";
 	for (size_t i = 0; name && i < ARRAY_SIZE(kinds); i++)
 		if (streq(kinds[i].name, name))
 			return &kinds[i];
@@ -102,17 +141,43 @@ static const char *kind_of_list(const char *key)
 	return NULL;
 }
 
-static void take_object(struct firewall *firewall, const struct nsx_kind *kind, json_t *object)
+/* Returns the path of a container that is an organisation, a project or a VPC, or else `outer`. */
+static const char *space_within(struct firewall *firewall, const json_t *json, const char *outer)
 {
-	const char *id = json_text(object, "id");
+	const char *type = json_text_or(json, "target_type", json_text(json, "resource_type"));
+	const char *id = json_text_or(json, "id", "?");
 
-	if (kind->folder && id && !json_text(object, "path"))
-		json_object_set_new(object, "path", json_sprintf("/infra/%s/%s", kind->folder, id));
+	if (streq(type, "Org"))
+		return import_text(firewall, "/orgs/%s", id);
+	if (streq(type, "Project"))
+		return import_text(firewall, "%s" PROJECTS "%s", *outer ? outer : "/orgs/default",
+				   id);
+	if (streq(type, "Vpc"))
+		return import_text(firewall, "%s" VPCS "%s", outer, id);
+	return outer;
+}
+
+static void take_object(struct firewall *firewall, const struct nsx_kind *kind, json_t *object,
+			const char *space)
+{
+	const char *id = json_text(object, "id"), *folder = kind->folder;
+	const bool is_in_vpc = strstr(space, VPCS);
+
+	if (*space && streq(kind->name, "SecurityPolicy"))
+		folder = "domains/default/security-policies";
+	if (folder && is_in_vpc)
+		folder = basename(folder);
+	if (folder && id && !json_text(object, "path"))
+		json_object_set_new(
+			object, "path",
+			json_sprintf("%s%s/%s/%s", space, is_in_vpc ? "" : "/infra", folder, id));
 	json_array_append(json_object_get(firewall->nsx, kind->name), object);
 }
 
-/* `listed` is the type of the objects that state none. */
-static void collect(struct firewall *firewall, const char *file, json_t *json, const char *listed)
+/* `listed` is the type of the objects that state none. `space` is the path of the project or VPC
+ * that contains them, or "". */
+static void collect(struct firewall *firewall, const char *file, json_t *json, const char *listed,
+		    const char *space)
 {
 	const char *type = json_text(json, "resource_type"), *key;
 	const struct nsx_kind *kind = kind_named(string_or(type, listed));
@@ -123,25 +188,26 @@ static void collect(struct firewall *firewall, const char *file, json_t *json, c
 	size_t i;
 
 	json_array_foreach (json, i, value)
-		collect(firewall, file, value, listed);
+		collect(firewall, file, value, listed, space);
 	if (!json_is_object(json) || nsx_flag(json, "marked_for_delete", true))
 		return;
 	if (json_is_array(json_object_get(json, "results"))) {
 		json_array_append_new(json_object_get(firewall->nsx, PAGES),
 				      json_pack("{s:s, s:O}", "file", file, "page", json));
-		collect(firewall, file, json_object_get(json, "results"), listed);
+		collect(firewall, file, json_object_get(json, "results"), listed, space);
 		return;
 	}
 	if (kind)
-		take_object(firewall, kind, json);
+		take_object(firewall, kind, json, space);
 	if (kind && streq(kind->name, "Segment"))
-		collect(firewall, file, json_object_get(json, "children"), NULL);
+		collect(firewall, file, json_object_get(json, "children"), NULL, space);
 	if (kind)
 		return;
+	space = space_within(firewall, json, space);
 	json_object_foreach (json, key, value) {
 		if (is_container && streq(key, LISTS_VMS))
 			json_object_set_new(firewall->nsx, key, json_true());
-		collect(firewall, file, value, is_container ? kind_of_list(key) : NULL);
+		collect(firewall, file, value, is_container ? kind_of_list(key) : NULL, space);
 	}
 }
 
@@ -152,7 +218,7 @@ int read_nsx_json(struct firewall *firewall, const char *file, const json_t *roo
 		for (size_t i = 0; i < ARRAY_SIZE(kinds); i++)
 			json_object_set_new(firewall->nsx, kinds[i].name, json_array());
 	}
-	collect(firewall, printable_text(firewall, file), (json_t *)root, NULL);
+	collect(firewall, printable_text(firewall, file), (json_t *)root, NULL, "");
 	return 0;
 }
 

@@ -68,5 +68,11 @@ const char *nsx_name(const json_t *object);
 bool nsx_is_any(const json_t *list);
 /* Returns the id of the project in whose space the path lies, or NULL. `path` may be NULL. */
 const char *nsx_project_of(struct arena *arena, const char *path);
+/* Returns "PROJECT/VPC" if the path lies in a VPC, and otherwise NULL. */
+const char *nsx_vpc_of(struct arena *arena, const char *path);
+/* Returns the innermost of these two, or NULL. */
+const char *nsx_tenant_of(struct arena *arena, const char *path);
+/* Whether dfw knows which VMs an object at this path can reach. NULL is a path of /infra. */
+bool nsx_space_is_known(const char *path);
 
 #endif

@@ -11,7 +11,7 @@ struct group_work {
 	struct nsx_group *group;
 	const char *name; /* the one that it should get */
 	const char *place;
-	const char *project; /* NULL: it belongs to none */
+	const char *tenant; /* its project or VPC, or NULL */
 };
 
 /* A stretch of an expression. */
@@ -36,18 +36,19 @@ static json_t *tag_operand(const char *key, const char *value)
 	return json_pack("{s:{s:s, s:s}}", "tag", "key", key, "value", value);
 }
 
-json_t *nsx_project_operand(struct nsx_writer *writer, const char *project, struct nsx_doubt *doubt)
+json_t *nsx_tenant_operand(struct nsx_writer *writer, const char *tenant, struct nsx_doubt *doubt)
 {
-	const char *value = nsx_spell_value(&writer->firewall->arena, project);
+	const char *value = nsx_spell_value(&writer->firewall->arena, tenant);
+	const bool is_vpc = strchr(tenant, '/');
+	const char *key = is_vpc ? NSX_TAG_VPC : NSX_TAG_PROJECT;
 
-	if (!hash_table_find_name(&writer->projects, project))
-		doubt->fewer = import_text(
-			writer->firewall,
-			"the files do not say which VMs are in the project %s: give "
-			"its segments' ports and the VMs' interfaces, or tag them " NSX_TAG_PROJECT
-			"=%s",
-			project, value);
-	return tag_operand(NSX_TAG_PROJECT, value);
+	if (!hash_table_find_name(&writer->tenants, tenant))
+		doubt->fewer = import_text(writer->firewall,
+					   "the files do not say which VMs are in the %s %s: give "
+					   "its segments' ports and the VMs' interfaces, or tag "
+					   "them %s=%s",
+					   is_vpc ? "VPC" : "project", tenant, key, value);
+	return tag_operand(key, value);
 }
 
 /* ---- Lists of members ------------------------------------------------------------------------ */
@@ -130,6 +131,10 @@ static bool add_segment(struct group_work *work, const json_t *segment, json_t *
 		if (!nsx_add_addresses(writer, network, false, members))
 			is_known = false;
 	}
+	/* The subnet of a VPC lists its prefixes itself. */
+	json_array_foreach (json_object_get(segment, "ip_addresses"), i, subnet)
+		if (!nsx_add_addresses(writer, json_string_value(subnet), false, members))
+			is_known = false;
 	return is_known;
 }
 
@@ -212,6 +217,18 @@ static void leave_out(struct group_work *work, const json_t *criterion)
 		import_text(work->writer->firewall, "%s, by %.200s", work->place, text);
 }
 
+/* Notes something that may change the group's members in either direction. */
+static void doubt_group(struct group_work *work, const char *kind, const char *unknown)
+{
+	const char *text;
+
+	if (!unknown)
+		return;
+	text = import_text(work->writer->firewall, "%s has the unknown %s %s", work->place, kind,
+			   unknown);
+	nsx_doubt_add(&work->group->doubt, (struct nsx_doubt){text, text}, false);
+}
+
 /* Returns the members that one criterion selects. Those that no group can express are left out. */
 static json_t *members_of_criterion(struct group_work *work, const json_t *item)
 {
@@ -220,6 +237,11 @@ static json_t *members_of_criterion(struct group_work *work, const json_t *item)
 	json_t *members = json_array();
 	bool is_known = true;
 
+	if (!json_object_get(item, "key"))
+		doubt_group(work, "field",
+			    unknown_key(item, NSX_COMMON_FIELDS "expressions ip_addresses paths "
+								"external_ids member_type "
+								"mac_addresses"));
 	if (nested && work->writer->depth < NSX_MAX_NESTING) {
 		work->writer->depth++;
 		add_expression(work, nested, members);
@@ -305,9 +327,9 @@ static json_t *members_of_all(struct group_work *work, struct criteria all)
 		}
 		members = members_of_both(work, members, members_of_criterion(work, item));
 	}
-	/* A project's group sees only the project's VMs. */
-	if (work->project && is_about_vms(first) && json_array_size(members)) {
-		json_t *own = nsx_project_operand(writer, work->project, &work->group->doubt);
+	/* The group of a project or a VPC sees only the VMs there. */
+	if (work->tenant && is_about_vms(first) && json_array_size(members)) {
+		json_t *own = nsx_tenant_operand(writer, work->tenant, &work->group->doubt);
 
 		members = members_of_both(work, members, json_pack("[o]", own));
 	}
@@ -369,10 +391,10 @@ static bool add_listed_members(struct group_work *work, const json_t *json, bool
 	return json_is_array(vms) || json_is_array(addresses);
 }
 
-/* The group that NSX makes for each project has no criteria, and all of its VMs. */
-static bool is_whole_project(const struct group_work *work, const json_t *json)
+/* The group that NSX makes for each project and VPC has no criteria, and all of its VMs. */
+static bool is_whole_tenant(const struct group_work *work, const json_t *json)
 {
-	return work->project && !json_array_size(json_object_get(json, "expression")) &&
+	return work->tenant && !json_array_size(json_object_get(json, "expression")) &&
 	       begins_with(nsx_name(json), "ORG-") && strstr(nsx_name(json), "PROJECT-");
 }
 
@@ -383,10 +405,19 @@ static json_t *members_of_group(struct group_work *work, const json_t *json)
 	json_t *members = json_array();
 	bool is_listed;
 
-	if (is_whole_project(work, json)) {
+	doubt_group(work, "field",
+		    unknown_key(json, NSX_COMMON_FIELDS "expression extended_expression group_type "
+							"state reference members vm_members "
+							"ips_members"));
+	if (work->tenant && !nsx_space_is_known(json_text(json, "path")))
+		doubt_group(work, "space", json_text(json, "path"));
+	if (is_whole_tenant(work, json) && strstr(nsx_name(json), "-VPC-") &&
+	    !strchr(work->tenant, '/'))
+		doubt_group(work, "VPC of its name", nsx_name(json));
+	if (is_whole_tenant(work, json)) {
 		work->group->selects_vms = true;
-		json_array_append_new(selected, nsx_project_operand(work->writer, work->project,
-								    &work->group->doubt));
+		json_array_append_new(selected, nsx_tenant_operand(work->writer, work->tenant,
+								   &work->group->doubt));
 	} else if (json_array_size(identities)) {
 		leave_out(work, identities);
 	} else {
@@ -418,11 +449,11 @@ const struct nsx_group *nsx_group(struct nsx_writer *writer, const char *path)
 		return NULL;
 	work.group = hash_table_add_name(&firewall->arena, &writer->groups, path,
 					 arena_new(&firewall->arena, struct nsx_group, 1));
-	work.project = nsx_project_of(&firewall->arena, path);
+	work.tenant = nsx_tenant_of(&firewall->arena, path);
 	work.place = import_text(firewall, "group %s", nsx_name(json));
 	work.name = nsx_name(json);
-	if (work.project)
-		work.name = import_text(firewall, "%s-%s", work.project, nsx_name(json));
+	if (work.tenant)
+		work.name = import_text(firewall, "%s-%s", work.tenant, nsx_name(json));
 	writer->depth++;
 	members = members_of_group(&work, json);
 	writer->depth--;

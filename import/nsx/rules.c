@@ -85,13 +85,13 @@ static void set_side(struct rule_work *work, const json_t *list, bool negated, c
 	json_object_set(work->rule, key, operands);
 }
 
-/* The scope ("Applied To") of a section takes precedence over its rules'. A project's rules reach
- * only its own VMs. */
+/* The scope ("Applied To") of a section takes precedence over its rules'. The rules of a project or
+ * a VPC reach only its own VMs. */
 static void set_scope(struct rule_work *work)
 {
 	struct nsx_writer *writer = work->writer;
-	const char *project =
-		nsx_project_of(&writer->firewall->arena, json_text(work->section, "path"));
+	const char *path = json_text(work->section, "path");
+	const char *tenant = nsx_tenant_of(&writer->firewall->arena, path);
 	const json_t *scope = json_object_get(work->section, "scope");
 	json_t *operands, *own;
 
@@ -99,11 +99,16 @@ static void set_scope(struct rule_work *work)
 		scope = json_object_get(work->json, "scope");
 	set_side(work, scope, false, "applied_to");
 	operands = json_object_get(work->rule, "applied_to");
-	if (!project || (operands && !json_array_size(operands)))
+	if (!nsx_space_is_known(path)) {
+		diagnose(writer->firewall, RANK_WIDER, nsx_name(work->section),
+			 "dfw does not know which VMs the rules at %s reach", path);
+		note_unsupported(work, "the scope of its path");
+	}
+	if (!tenant || (operands && !json_array_size(operands)))
 		return;
-	own = nsx_project_operand(writer, project, &work->doubt);
+	own = nsx_tenant_operand(writer, tenant, &work->doubt);
 	if (operands)
-		own = nsx_both_operand(writer, project, json_copy(operands), json_pack("[o]", own));
+		own = nsx_both_operand(writer, tenant, json_copy(operands), json_pack("[o]", own));
 	json_object_set_new(work->rule, "applied_to", json_pack("[o]", own));
 }
 

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Puts the sections and rules of NSX into the order in which it applies them, and writes them as
- * tiers. Within a category the Global Manager's sections come first, then those of /infra, and then
- * the projects'. The default sections are last. */
+ * tiers. Within a category the Global Manager's sections come first, then those of /infra, then the
+ * projects', and then the VPCs'. The default sections are last, the innermost first. */
 #include "import/nsx/inventory.h"
 #include "import/nsx/moved.h"
 #include "import/nsx/writer.h"
@@ -14,14 +14,22 @@ static const char *const categories[] = {"emergency", "infrastructure", "environ
 					 "application", ""};
 #define APPLICATION 3
 
-enum space { SPACE_GLOBAL, SPACE_INFRA, SPACE_PROJECT, SPACE_PROJECT_DEFAULT, SPACE_DEFAULT };
+enum space {
+	SPACE_GLOBAL,
+	SPACE_INFRA,
+	SPACE_PROJECT,
+	SPACE_VPC,
+	SPACE_VPC_DEFAULT,
+	SPACE_PROJECT_DEFAULT,
+	SPACE_DEFAULT
+};
 
 /* A section or a rule, with all that decides its place. */
 struct ranked {
 	const json_t *json;
 	size_t category;
 	enum space space;
-	const char *project; /* "" outside of one */
+	const char *tenant; /* its project or VPC; "" outside of one */
 	json_int_t sequence, internal_sequence;
 	size_t in_files;
 	bool allows, denies; /* it is such a rule, or has one */
@@ -41,8 +49,8 @@ static int compare_ranks(const struct ranked *a, const struct ranked *b)
 		return COMPARE(a->category, b->category);
 	if (a->space != b->space)
 		return COMPARE(a->space, b->space);
-	if (!streq(a->project, b->project))
-		return strcmp(a->project, b->project);
+	if (!streq(a->tenant, b->tenant))
+		return strcmp(a->tenant, b->tenant);
 	if (a->sequence != b->sequence)
 		return COMPARE(a->sequence, b->sequence);
 	return COMPARE(a->internal_sequence, b->internal_sequence);
@@ -151,7 +159,7 @@ static struct json_list rules_in_order(struct nsx_writer *writer, const json_t *
 	for (size_t i = 0; i < rules.nr; i++) {
 		struct ranked *one = list_push(arena, &ranking);
 
-		*one = (struct ranked){rules.items[i], .project = "", .in_files = i,
+		*one = (struct ranked){rules.items[i], .tenant = "", .in_files = i,
 				       .sequence = nsx_number(rules.items[i], "sequence_number")};
 		note_action(one, one->json);
 	}
@@ -163,12 +171,15 @@ static struct json_list rules_in_order(struct nsx_writer *writer, const json_t *
 	return rules;
 }
 
-static enum space space_of(const json_t *section, bool in_project)
+static enum space space_of(const json_t *section, const char *tenant)
 {
+	const bool in_project = *tenant, in_vpc = strchr(tenant, '/');
 	const bool is_default = nsx_text_is(section, "category", "application") &&
 				(nsx_flag(section, "is_default", true) ||
 				 nsx_text_is(section, "id", DEFAULT_SECTION));
 
+	if (in_vpc)
+		return is_default ? SPACE_VPC_DEFAULT : SPACE_VPC;
 	if (in_project && is_default)
 		return SPACE_PROJECT_DEFAULT;
 	if (in_project)
@@ -252,11 +263,11 @@ static struct ranking sections_in_order(struct nsx_writer *writer)
 	size_t i;
 
 	json_array_foreach (nsx_objects(&writer->export, "SecurityPolicy"), i, json) {
-		const char *project = nsx_project_of(arena, json_text(json, "path"));
+		const char *tenant = string_or(nsx_tenant_of(arena, json_text(json, "path")), "");
 		struct ranked one = {
 			.json = json,
-			.space = space_of(json, project != NULL),
-			.project = string_or(project, ""),
+			.space = space_of(json, tenant),
+			.tenant = tenant,
 			.sequence = nsx_number(json, "sequence_number"),
 			.internal_sequence = nsx_number(json, "internal_sequence_number"),
 			.in_files = i,
@@ -280,7 +291,7 @@ static struct ranking sections_in_order(struct nsx_writer *writer)
 		*list_push(arena, &ranking) = one;
 	}
 	list_for_each (one, &ranking)
-		if (has_uncategorised && one->space >= SPACE_PROJECT_DEFAULT)
+		if (has_uncategorised && one->space >= SPACE_VPC_DEFAULT)
 			one->category++;
 	sort_ranking(writer, &ranking, NULL);
 	return ranking;

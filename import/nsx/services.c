@@ -88,6 +88,9 @@ static bool set_nsx_item(struct nsx_writer *writer, const json_t *entry, const c
 	bool udp = nsx_text_is(entry, "l4_protocol", "UDP");
 	const char *alg = NULL, *only_port = "";
 
+	if (unknown_key(entry, NSX_COMMON_FIELDS "l4_protocol destination_ports source_ports alg "
+						 "protocol icmp_type icmp_code protocol_number"))
+		return false;
 	if (nsx_text_is(entry, "resource_type", "ALGTypeServiceEntry"))
 		alg = json_text(entry, "alg");
 	if (nsx_text_is(entry, "resource_type", "ICMPTypeServiceEntry"))

@@ -123,7 +123,7 @@ struct string_map nsx_tags_of(const struct nsx_export *export, const struct nsx_
 		add_tag(arena, &tags,
 			(struct string_entry){NSX_TAG_COMPUTER, nsx_spell_name(arena, computer)});
 	list_for_each (path, &vm->segments) {
-		const char *project = nsx_project_of(arena, *path);
+		const char *project = nsx_project_of(arena, *path), *vpc = nsx_vpc_of(arena, *path);
 
 		add_tag(arena, &tags,
 			(struct string_entry){NSX_TAG_SEGMENT, nsx_spell_segment(arena, *path)});
@@ -131,6 +131,9 @@ struct string_map nsx_tags_of(const struct nsx_export *export, const struct nsx_
 			add_tag(arena, &tags,
 				(struct string_entry){NSX_TAG_PROJECT,
 						      nsx_spell_value(arena, project)});
+		if (vpc)
+			add_tag(arena, &tags,
+				(struct string_entry){NSX_TAG_VPC, nsx_spell_value(arena, vpc)});
 	}
 	return tags;
 }

@@ -11,6 +11,7 @@
 #define NSX_TAG_PREFIX	 "nsx:"
 #define NSX_TAG_SEGMENT	 "nsx:segment"
 #define NSX_TAG_PROJECT	 "nsx:project"
+#define NSX_TAG_VPC	 "nsx:vpc"
 #define NSX_TAG_ID	 "nsx:id"
 #define NSX_TAG_OS	 "nsx:os"
 #define NSX_TAG_COMPUTER "nsx:computer"

@@ -55,7 +55,7 @@ struct nsx_writer {
 	LIST_OF(struct nsx_known_tag) tags; /* each once */
 	struct hash_table bare_tags;	    /* the tags without a scope, in lower case */
 	struct hash_table scopes;	    /* likewise */
-	struct hash_table projects;	    /* those that have a VM */
+	struct hash_table tenants;	    /* the projects and VPCs that have a VM */
 	struct nsx_known_names names;
 	struct nsx_known_names odd_names; /* those that have a dot, or that dfw spells otherwise */
 	struct hash_table names_by_lower; /* lists of them, by their spelling in lower case */
@@ -101,9 +101,8 @@ void nsx_add_vm(struct nsx_writer *writer, const char *spelt, json_t *members);
 const struct nsx_group *nsx_group(struct nsx_writer *writer, const char *path);
 /* Adds an address, a prefix or a range. Returns false if the text is none. */
 bool nsx_add_addresses(struct nsx_writer *writer, const char *text, bool negated, json_t *members);
-/* Returns the operand for the VMs of a project. */
-json_t *nsx_project_operand(struct nsx_writer *writer, const char *project,
-			    struct nsx_doubt *doubt);
+/* Returns the operand for the VMs of a project or a VPC, as nsx_tenant_of() names it. */
+json_t *nsx_tenant_operand(struct nsx_writer *writer, const char *tenant, struct nsx_doubt *doubt);
 /* Returns an operand for the VMs that both lists select. It takes their references. */
 json_t *nsx_both_operand(struct nsx_writer *writer, const char *name, json_t *one, json_t *other);
 void nsx_doubt_add(struct nsx_doubt *doubt, struct nsx_doubt further, bool negated);

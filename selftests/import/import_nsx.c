@@ -22,6 +22,31 @@ static char *imported(struct firewall *firewall, const json_t *objects)
 	return policy;
 }
 
+#define PROJECT "/orgs/default/projects/x"
+#define VPC	PROJECT "/vpcs/v"
+
+static void add_attached_vm(json_t *objects, const char *name, const char *address,
+			    const char *port_type, const char *segment)
+{
+	json_array_append_new(objects,
+			      json_pack("{s:s, s:s, s:s}", "resource_type", "VirtualMachine",
+					"display_name", name, "external_id", name));
+	json_array_append_new(objects, json_pack("{s:s, s:s, s:s, s:[{s:[s]}]}", "resource_type",
+						 "VirtualNetworkInterface", "owner_vm_id", name,
+						 "lport_attachment_id", name, "ip_address_info",
+						 "ip_addresses", address));
+	json_array_append_new(objects, json_pack("{s:s, s:s, s:{s:s}}", "resource_type", port_type,
+						 "parent_path", segment, "attachment", "id", name));
+}
+
+static void add_section_for_all(json_t *objects, const char *path, const char *action)
+{
+	json_array_append_new(
+		objects, json_pack("{s:s, s:s, s:s, s:s, s:[{s:s, s:s}]}", "resource_type",
+				   "SecurityPolicy", "id", basename(path), "path", path, "category",
+				   "Application", "rules", "id", "r", "action", action));
+}
+
 static bool has_warned(const struct firewall *firewall)
 {
 	list_for_each (diagnostic, &firewall->diagnostics)
@@ -155,6 +180,26 @@ int main(int argc, char **argv)
 		CHECK(leaves_out_both(json_incref(tag), condition("Segment", "Tag")));
 		CHECK(leaves_out_both(json_incref(tag), json_incref(addresses)));
 		CHECK(leaves_out_both(json_incref(addresses), json_incref(tag)));
+	}
+	TEST("the evaluator keeps a VPC's rules to its VMs, as the import does")
+	{
+		_cleanup_(firewall_free) struct firewall firewall = {};
+		_cleanup_json_ json_t *objects = json_array();
+		_cleanup_free_ char *policy = nullptr;
+		const struct verification *result;
+
+		add_attached_vm(objects, "in", "10.0.0.1", "VpcSubnetPort", VPC "/subnets/s");
+		add_attached_vm(objects, "out", "10.0.0.2", "SegmentPort",
+				PROJECT "/infra/segments/s");
+		add_section_for_all(objects, VPC "/security-policies/p", "ALLOW");
+		add_section_for_all(objects, PROJECT "/infra/default-layer3-section", "DROP");
+		policy = imported(&firewall, objects);
+		result = nsx_verify(&firewall, policy);
+		if (CHECK(result)) {
+			CHECK_EQ(result->differences.nr, 0);
+			CHECK_LT(0, result->passed);
+			CHECK_LT(result->passed, result->flows);
+		}
 	}
 	TEST("a wrong policy is found out")
 	{
