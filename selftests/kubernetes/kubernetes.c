@@ -6,6 +6,8 @@
 #include <netinet/in.h>
 #include <stdarg.h>
 
+#include "libdfw/model/policy/followed_files.h"
+#include "policy/language/model.h"
 #include "selftests/cluster/bundles.h"
 #include "selftests/support/check.h"
 #include "follow/kubernetes/services.h"
@@ -274,6 +276,31 @@ static bool trusts(const char *address)
 	return CHECK(strstr(text, FOLLOWED_RESOLVERS));
 }
 
+/* Whether a rule for DNS in this tier of the follower names a trusted resolver. */
+static bool names_resolver_in(const char *tier)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_arena_ struct arena arena = {};
+	_cleanup_policy_ struct policy *policy = nullptr;
+	struct followed_part_list parts = {};
+	struct policy_bundle bundle = bundle_of_text(&arena, "policy", "default drop\n");
+
+	*list_push(&arena, &parts) = (struct followed_part){
+		.name = KUBE_FOLLOWER,
+		.text = "",
+		.last_text = arena_printf(
+			&arena,
+			"tier %s applied-to tag a { allow out to 10.96.0.10 service udp 53 }\n",
+			tier)};
+	bundle = bundle_with_followed(&arena, &bundle, &parts);
+	if (!CHECK(bundle_parse_texts(&bundle, &policy, &errors) == 0))
+		return false;
+	for (size_t i = 0; i < policy->nr_rules; i++)
+		if (policy->rules[i]->resolver)
+			return true;
+	return false;
+}
+
 static bool names_accept_private_addresses(const char *annotations)
 {
 	_cleanup_free_ char *text = NULL;
@@ -495,6 +522,11 @@ static void test_cluster_policies(void)
 		CHECK(!trusts("10.96.0.11"));
 		add("{'kind': 'ClusterNetworkPolicy', 'metadata': {'name': 'c'}, 'gone': true}");
 		CHECK(!trusts("10.96.0.10"));
+	}
+	TEST("no other tier of a follower can name a resolver")
+	{
+		CHECK(names_resolver_in(FOLLOWED_RESOLVERS));
+		CHECK(!names_resolver_in("k8s-namespaces"));
 	}
 	TEST("a peer of an unknown kind makes an Accept void, and a Pass deny its ports to all")
 	{
