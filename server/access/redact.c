@@ -311,7 +311,11 @@ static bool adapt_value(const struct scope *scope, const struct value_type *type
 static void adapt_items(const struct scope *scope, const struct value_type *type,
 			struct arena *arena, void *value)
 {
-	LIST_OF(char) list;
+	/* No LIST_OF(char), whose capacity would count bytes. */
+	struct {
+		char *items;
+		size_t nr;
+	} list;
 	size_t nr_kept = 0;
 
 	memcpy(&list, value, sizeof(list));
