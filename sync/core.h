@@ -11,6 +11,7 @@
  * A log entry's name is its hash, and a log's head is one hash over all its entries. */
 
 #include "common/encoding/delta.h"
+#include "sync/compaction.h"
 #include "sync/flows.h"
 #include "sync/members.h"
 #include "sync/registry.h"
@@ -250,6 +251,7 @@ struct pulled {
 struct log_state {
 	struct entries set;
 	struct ancestry ancestry;
+	struct log_compaction compaction;
 
 	struct log_trust trust;
 	bool has_seal;
@@ -492,6 +494,9 @@ int sync_log_add(struct sync *sync, struct log_entry **entries, size_t nr);
 void sync_log_add_seal(struct sync *sync, struct log_entry *seal);
 /* Whether this host lacks an entry that the seal lists, and no later checkpoint has dropped. */
 bool sync_log_lacks_sealed(const struct sync *sync);
+/* Appends a checkpoint with the content from entries_checkpoint(). If that fails, the log stays as
+ * it is. */
+void sync_log_append_checkpoint(struct sync *sync, json_t *content, const struct string_set *keeps);
 /* Appends an entry about the policy. Unlike sync_log_append(), it fails if the disk does. */
 int sync_log_append_policy(struct sync *sync, enum log_type type,
 			   const struct policy_content *policy, const char *who);

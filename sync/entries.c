@@ -12,13 +12,12 @@
 #include <sodium.h>
 
 #include "common/base/json.h"
+#include "common/base/word_list.h"
 #include "sync/entries.h"
 
-/* checkpoints keep expired members this long, to allow for clock skew */
-#define EXPIRED_FOR_S 86400
-#define BYTES_RECENT  (8U << 20)
-#define HOST_KEY_LEN  16
-#define RUNS_MAX      64 /* each is over twice as long as the next */
+#define BYTES_RECENT (8U << 20)
+#define HOST_KEY_LEN 16
+#define RUNS_MAX     64 /* each is over twice as long as the next */
 
 /* The highest (clock, name) wins, whatever the order of arrival. Any entry is later than NULL. */
 static bool is_later(const struct log_entry *entry, const struct log_entry *other)
@@ -31,6 +30,18 @@ static bool is_later(const struct log_entry *entry, const struct log_entry *othe
 }
 
 /* ---- The members of a group ------------------------------------------------------------------ */
+
+/* A restatement follows directly on the newest entry that it replaces. */
+static bool ranks_higher(const struct log_entry *entry, const struct log_entry *other)
+{
+	const int order = strcmp(entry->members.rank.name, other->members.rank.name);
+
+	if (entry->members.rank.clock != other->members.rank.clock)
+		return entry->members.rank.clock > other->members.rank.clock;
+	if (order)
+		return order > 0;
+	return is_later(entry, other);
+}
 
 static void member_history_release(void *history)
 {
@@ -100,9 +111,7 @@ struct prefix_list member_history_all(const struct member_history *history)
 	return named_since(history, 0);
 }
 
-/* Returns the places in the sorted list of the members that the entry names, as the `class` of the
- * result's items. */
-static struct prefix_list find_named(const struct log_entry *entry, const struct prefix_list *list)
+struct prefix_list members_entry_find(const struct log_entry *entry, const struct prefix_list *list)
 {
 	struct prefix_list named = {};
 	size_t at = 0, end, nr = 0;
@@ -125,34 +134,10 @@ void member_history_find(const struct member_history *history, struct prefix_lis
 		member->class = NO_ENTRY;
 	for (size_t i = 0; members->nr && i < history_size(history); i++) {
 		_cleanup_prefixes_ struct prefix_list places =
-			find_named(history->items[i], members);
+			members_entry_find(history->items[i], members);
 
 		list_for_each (place, &places)
 			members->items[place->class].class = (uint32_t)i;
-	}
-}
-
-/* Adds the names of the entries that a checkpoint must keep: those that add a member which is still
- * current at `now`. For each entry that is kept, also those that override its members, or removed
- * members would return. */
-static void member_history_keep(const struct member_history *history, int64_t now,
-				struct string_set *keeps)
-{
-	_cleanup_prefixes_ struct prefix_list all = member_history_all(history);
-	_cleanup_free_ bool *stays = must_have(calloc(history->nr, sizeof(*stays)));
-
-	list_for_each (member, &all)
-		stays[member->class] |= members_entry_holds(history->items[member->class], now);
-	for (size_t i = 0; i < history->nr; i++) {
-		const struct log_entry *entry = history->items[i];
-		_cleanup_prefixes_ struct prefix_list places = {};
-
-		if (!stays[i] && !dict_has(keeps, entry->hex_name))
-			continue;
-		string_set_add(keeps, entry->hex_name);
-		places = find_named(entry, &all);
-		list_for_each (place, &places)
-			stays[all.items[place->class].class] = true;
 	}
 }
 
@@ -202,6 +187,14 @@ static uint32_t holds_until(const struct log_entry *entry, int64_t now)
 	return (uint32_t)MIN(entry->members.until, WAS_PERMANENT - 1);
 }
 
+/* Whether the entry only restates what `previous`, which may be NULL, says of a member. */
+static bool repeats(const struct log_entry *entry, const struct log_entry *previous)
+{
+	return entry->members.is_restated && previous &&
+	       previous->members.in == entry->members.in &&
+	       previous->members.until == entry->members.until;
+}
+
 /* Records the members that the unsettled entries have changed. */
 static void changed_members_settle(struct changed_members *changed,
 				   const struct member_history *history, int64_t now)
@@ -220,11 +213,13 @@ static void changed_members_settle(struct changed_members *changed,
 		member->until = 0;
 	for (size_t i = 0; i < history_size(history); i++) {
 		const struct log_entry *entry = history->items[i];
-		_cleanup_prefixes_ struct prefix_list places = find_named(entry, &named);
+		_cleanup_prefixes_ struct prefix_list places = members_entry_find(entry, &named);
 
 		list_for_each (place, &places) {
 			uint32_t *previous = &named.items[place->class].until;
 
+			if (entry->arrival >= unsettled && repeats(entry, newest[place->class]))
+				continue;
 			if (entry->arrival < unsettled)
 				*previous = 0;
 			else
@@ -276,7 +271,7 @@ static void fold_members(struct entries *set, const struct log_entry *entry,
 	size_t at = history->nr;
 
 	*list_push(NULL, history) = entry;
-	for (; at && is_later(history->items[at - 1], entry); at--)
+	for (; at && ranks_higher(history->items[at - 1], entry); at--)
 		history->items[at] = history->items[at - 1];
 	history->items[at] = entry;
 	if (changed && !changed_group(changed, group)->unsettled)
@@ -403,17 +398,56 @@ bool entries_lack(const struct entries *set, const struct log_entry *entry)
 	return !dict_has(&set->names, entry->hex_name) && !is_ended(set, entry);
 }
 
+/* By how much an entry may exceed the log's limits. */
+struct reserve {
+	size_t nr, bytes;
+};
+
+/* No kind can use up the room of a more urgent one. Restatements come last, since a host that takes
+ * a checkpoint must have taken them. The names of all entries must fit into a checkpoint's line. */
+static const struct reserve for_inventory = {2048, 48 << 20}, for_long_removals = {6144, 96 << 20},
+			    for_blocks = {4096, 112 << 20}, for_revocations = {8192, 128 << 20},
+			    for_restatements = {9216, 176 << 20};
+
+static struct reserve reserve_of_members(const struct members_content *members)
+{
+	const bool is_short = members->nr <= PREFIX_LIST_SHORT;
+
+	if (members->is_restated)
+		return for_restatements;
+	if (!members->in)
+		return is_short ? for_revocations : for_long_removals;
+	if (is_short && begins_with(members->group, "dfw-blocked"))
+		return for_blocks;
+	return (struct reserve){};
+}
+
+static struct reserve reserve_of(const struct log_entry *entry)
+{
+	const bool deletes_record = entry->key && !entry->content;
+
+	if (entry->type == LOG_MEMBERS)
+		return reserve_of_members(&entry->members);
+	if (is_policy_entry(entry) || deletes_record ||
+	    word_listed("host " QUARANTINE_KIND " " RECORD_REMOVAL, entry->kind))
+		return for_revocations;
+	if (streq(entry->kind, INVENTORY_KIND))
+		return for_inventory;
+	return (struct reserve){};
+}
+
 bool entries_have_space(const struct entries *set, const struct log_entry *entry)
 {
-	size_t nr_max = LOG_ENTRIES_MAX, bytes_max = LOG_BYTES_MAX;
+	const struct reserve reserve = reserve_of(entry);
 
 	if (entry->type == LOG_CHECKPOINT || seals_have(&set->seals, &entry->name))
 		return true;
-	if (is_policy_entry(entry)) {
-		nr_max += nr_max / LOG_RESERVE_SHARE;
-		bytes_max += bytes_max / LOG_RESERVE_SHARE;
-	}
-	return set->nr < nr_max && set->bytes < bytes_max;
+	return set->nr < LOG_ENTRIES_MAX + reserve.nr && set->bytes < LOG_BYTES_MAX + reserve.bytes;
+}
+
+unsigned int entries_percent_used(const struct entries *set)
+{
+	return (unsigned int)MAX(100 * set->nr / LOG_ENTRIES_MAX, 100 * set->bytes / LOG_BYTES_MAX);
 }
 
 bool entries_user_has_space(const struct entries *set, const char *who)
@@ -433,6 +467,13 @@ bool entries_user_has_space(const struct entries *set, const char *who)
 		}
 	}
 	return nr < LOG_ENTRIES_MAX / 64 && bytes < LOG_BYTES_MAX / 64;
+}
+
+/* A small entry weighs its share of the limit on entries. */
+static void note_churn(struct entries *set, const struct log_entry *entry)
+{
+	if (entry->type == LOG_MEMBERS)
+		set->churn += MAX(entry->cost, LOG_BYTES_MAX / LOG_ENTRIES_MAX);
 }
 
 void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct log_entry *entry),
@@ -458,6 +499,7 @@ void entries_drop(struct entries *set, bool (*is_void)(void *data, const struct 
 	fold_anew(set, now);
 	list_for_each (entry, &dropped) {
 		set->bytes -= (*entry)->cost;
+		note_churn(set, *entry);
 		log_entry_free(*entry);
 	}
 }
@@ -476,6 +518,7 @@ int entries_add(struct entries *set, struct log_entry *entry, int64_t now)
 		set->items[at] = set->items[at - 1];
 	set->items[at] = entry;
 	set->bytes += entry->cost;
+	note_churn(set, entry);
 	entry->arrival = ++set->changes;
 	if (is_policy_entry(entry))
 		set->policy_changes++;
@@ -600,7 +643,7 @@ static void keep_recent(const struct entries *set, struct string_set *keeps)
 		const struct log_entry *entry = set->items[set->nr - 1 - back];
 		const bool is_revision = entry->type == LOG_ACTIVATE || entry->type == LOG_RENUMBER;
 
-		if (entry->type == LOG_CHECKPOINT)
+		if (entry->type == LOG_CHECKPOINT || entry->type == LOG_MEMBERS)
 			continue;
 		if ((back < LOG_RECENT && bytes < BYTES_RECENT) ||
 		    (is_revision && policies++ < LOG_POLICIES))
@@ -615,7 +658,7 @@ static void cover(json_t *covers, const char *host, int64_t clock)
 		json_object_set_new(covers, host, json_integer(clock));
 }
 
-json_t *entries_checkpoint(const struct entries *set, int64_t now, struct string_set *parents)
+json_t *entries_checkpoint(const struct entries *set, struct string_set *parents)
 {
 	json_t *covers = json_object(), *clock;
 	char author[HOST_KEY_LEN];
@@ -632,8 +675,6 @@ json_t *entries_checkpoint(const struct entries *set, int64_t now, struct string
 		if (entry->key)
 			keep_record(set, parents, entry);
 	}
-	dict_for_each (history, &set->members)
-		member_history_keep(history, now - EXPIRED_FOR_S, parents);
 	return json_pack("{s:o}", "covers", covers);
 }
 

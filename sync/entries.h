@@ -14,14 +14,12 @@
  *
  * Arguments named `now` are in seconds since 1970. See "Cluster log" in docs/dev/sync-design.md. */
 
-#define LOG_RECENT	2048 /* a checkpoint keeps so many of the newest entries, obsolete or not */
-#define LOG_POLICIES	256  /* it also keeps this many that activate or renumber a policy */
+#define LOG_RECENT \
+	2048 /* so many of the newest entries may outlast a checkpoint, though obsolete */
+#define LOG_POLICIES	256 /* it also keeps this many that activate or renumber a policy */
 #define LOG_ENTRIES_MAX 65536
 #define LOG_BYTES_MAX	(256U << 20)
-/* Entries about the policy may exceed the log's limits on entries and bytes by 1/LOG_RESERVE_SHARE,
- * so that a rollback works in a full log. This reserve is larger than the recent entries that a
- * checkpoint keeps. */
-#define LOG_RESERVE_SHARE 16
+/* Some entries may exceed these limits: see entries_have_space(). */
 
 struct entry_dict {
 	DICT_OF(const struct log_entry);
@@ -37,13 +35,18 @@ struct entry_dicts {
  * no index of them: they stay packed in their entries, and a question unpacks the entries that can
  * answer it. These functions may call out_of_memory(). */
 
-/* The entries that add members to a group or remove them, oldest first. NULL is an empty one. */
+/* The entries that add members to a group or remove them, by rank. NULL is an empty one. */
 struct member_history {
 	LIST_OF(const struct log_entry *); /* malloc'd */
 };
 
 /* Returns every member that an entry names. Its `class` is the index of the newest such entry. */
 struct prefix_list member_history_all(const struct member_history *history);
+
+/* Returns the places in the sorted list of the members that the entry names, as the `class` of the
+ * result's items. */
+struct prefix_list members_entry_find(const struct log_entry *entry,
+				      const struct prefix_list *list);
 
 #define NO_ENTRY UINT32_MAX
 /* Sets the `class` of each of the sorted members to the index of its newest entry, or to
@@ -94,17 +97,22 @@ struct seals {
 	struct digest names[LOG_SEALS_MAX];
 };
 
-#define INVENTORY_KIND "inventory"
+/* The kinds of records that have room of their own in a full log. */
+#define INVENTORY_KIND	"inventory"
+#define QUARANTINE_KIND "quarantine"
+/* An operator host has removed a dead host's vport: {"name", "host", "epoch"}. */
+#define RECORD_REMOVAL "vport-removal"
 
 struct entries {
 	LIST_OF(struct log_entry *); /* sorted by clock, then by name */
 	size_t bytes;		     /* the sum of their costs */
 	size_t kept, kept_bytes;     /* the set's size just after the last checkpoint */
 	uint64_t changes;	     /* grows whenever entries come or go */
-	uint64_t drops;		     /* grows whenever entries go */
-	uint64_t record_changes;     /* grows with each change of `records` */
-	uint64_t inventory_changes;  /* those among them that are of INVENTORY_KIND */
-	uint64_t policy_changes;     /* grows when entries about the policy may have come or gone */
+	uint64_t churn; /* grows by the weight of each entry about members that comes or goes */
+	uint64_t drops; /* grows whenever entries go */
+	uint64_t record_changes;    /* grows with each change of `records` */
+	uint64_t inventory_changes; /* those among them that are of INVENTORY_KIND */
+	uint64_t policy_changes;    /* grows when entries about the policy may have come or gone */
 	struct entry_dict names;
 	struct string_set parents; /* the names that some entry has as a parent */
 	struct string_set heads;   /* the names of entries that are not yet any entry's parent */
@@ -121,8 +129,11 @@ bool seals_have(const struct seals *seals, const struct digest *name);
 /* Takes ownership of the entry. Returns 1 if it was added; 0 if the set has it already, or a
  * checkpoint has discarded it; or -E2BIG if the set is full. */
 int entries_add(struct entries *set, struct log_entry *entry, int64_t now);
-/* Whether entries_add() would find room for the entry. */
+/* Whether entries_add() would find room for the entry. A full log still takes the inventory, blocks,
+ * quarantines, policies, and whatever removes or revokes something. */
 bool entries_have_space(const struct entries *set, const struct log_entry *entry);
+/* Returns how much of the log's limits on entries or bytes is used, whichever is more. */
+unsigned int entries_percent_used(const struct entries *set);
 /* Whether a user of the API, "NAME@HOST/TOKEN", may add members to groups. Half of the log is open
  * to all. Beyond that each user has 1/64 of it, and the last eighth is reserved for other
  * changes. */
@@ -155,8 +166,9 @@ size_t entries_shared(const struct entries *set, struct slice marks);
 
 /* Has the set grown enough for a checkpoint? */
 bool entries_want_checkpoint(const struct entries *set);
-/* Returns the content of a checkpoint, and adds the names of the entries that stay to `parents`. */
-json_t *entries_checkpoint(const struct entries *set, int64_t now, struct string_set *parents);
+/* Returns the content of a checkpoint, and adds the names of the entries that stay to `parents`.
+ * The caller adds those about members, by survivors_keep(). */
+json_t *entries_checkpoint(const struct entries *set, struct string_set *parents);
 /* Adds the names that a seal lists to `parents`. `revoked` is the host that is being revoked, or 0.
  * `now_ms` counts from 1970. */
 void entries_seal(const struct entries *set, uint32_t revoked, int64_t now_ms,

@@ -244,6 +244,8 @@ struct sync_env {
 	bool (*host_purged)(void *data, uint32_t host);
 	/* Whether the host's certificate is known and still valid. If NULL, each one is. */
 	bool (*host_admitted)(void *data, uint32_t host);
+	/* Whether that certificate has the operator role. If NULL, each one has. */
+	bool (*host_operator)(void *data, uint32_t host);
 
 	/* Another host is new, or its state or address changed. May be NULL. */
 	void (*member_changed)(void *data, const struct member_record *member);

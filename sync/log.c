@@ -394,40 +394,19 @@ static void vouch_for_heads(struct sync *sync)
 	}
 }
 
-static void keep_entry(struct string_set *keeps, const struct log_entry *entry)
+void sync_log_append_checkpoint(struct sync *sync, json_t *content, const struct string_set *keeps)
 {
-	if (entry)
-		string_set_add(keeps, entry->hex_name);
-}
+	const struct log_change change = {.kind = log_entry_kind_of(LOG_CHECKPOINT),
+					  .content = content};
 
-static void make_checkpoint(struct sync *sync)
-{
-	const struct log_state *log = &sync->log;
-	_cleanup_dict_ struct string_set keeps = {};
-	_cleanup_json_ json_t *content = NULL;
-	struct log_change change = {.kind = log_entry_kind_of(LOG_CHECKPOINT)};
-
-	/* Keep the entries that determine the writer and the current policies, however old they
-	 * are. */
-	keep_entry(&keeps, log->ancestry.takeover);
-	keep_entry(&keeps, log->ancestry.activation);
-	keep_entry(&keeps, log->ancestry.preparation);
-	content = entries_checkpoint(&log->set, real_time_ms(sync) / 1000, &keeps);
-	json_object_set_new(content, "revocations", json_integer(sealed_revocations(log)));
-	change.content = content;
-	append_entry(sync, &change, &keeps);
+	json_object_set_new(content, "revocations", json_integer(sealed_revocations(&sync->log)));
+	append_entry(sync, &change, keeps);
 }
 
 void sync_log_tick(struct sync *sync)
 {
-	const struct entries *set = &sync->log.set;
-
 	if (!sync_log_may_record(sync))
 		return;
 	vouch_for_heads(sync);
-	/* Only the author of the newest entry makes a checkpoint, so that the hosts do not all make
-	 * one at once. */
-	if (sync->log.caught_up && entries_want_checkpoint(set) &&
-	    set->items[set->nr - 1]->host == sync->config.host)
-		make_checkpoint(sync);
+	log_compaction_tick(sync);
 }

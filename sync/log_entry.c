@@ -6,8 +6,7 @@
 #include "common/base/json.h"
 #include "sync/log_entry.h"
 
-#define CLOCK_MAX   (INT64_MAX / 2)
-#define MEMBER_COST 12 /* about the bytes of an address as text */
+#define CLOCK_MAX (INT64_MAX / 2)
 
 static const char *const kinds[] = {
 	[LOG_MEMBERS] = "members",   [LOG_CHECKPOINT] = "checkpoint", [LOG_SEAL] = "seal",
@@ -99,6 +98,18 @@ static bool measure_members(struct members_content *members)
 	return true;
 }
 
+static void decode_rank(struct log_entry *entry)
+{
+	const json_t *rank = json_object_get(entry->content, "rank");
+	struct members_content *members = &entry->members;
+	const int64_t clock = json_number(rank, "clock");
+	const char *name = json_text(rank, "name");
+
+	members->is_restated = name && clock < entry->clock;
+	members->rank.clock = members->is_restated ? clock : entry->clock;
+	members->rank.name = members->is_restated ? name : entry->hex_name;
+}
+
 static bool decode_members(struct log_entry *entry)
 {
 	const char *text = json_text(entry->content, "members");
@@ -111,6 +122,7 @@ static bool decode_members(struct log_entry *entry)
 		.in = json_is_true(json_object_get(entry->content, "in")),
 		.until = json_number(entry->content, "until"),
 	};
+	decode_rank(entry);
 	if (text)
 		packed = members->packed = members->converted = convert_members(text);
 	else if (packed)

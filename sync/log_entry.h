@@ -17,9 +17,11 @@
  * a key-value record.
  */
 
-#define ENTRY_LINE_MAX	(5U << 20)
-#define ENTRY_NAME_LEN	64 /* hexadecimal digits */
-#define DIGEST_TEXT_LEN (2 * sizeof(struct digest) + 1)
+#define ENTRY_LINE_MAX	  (5U << 20)
+#define ENTRY_MEMBERS_MAX 20000 /* a longer change takes several entries */
+#define MEMBER_COST	  12	/* about the bytes of an address as text */
+#define ENTRY_NAME_LEN	  64	/* hexadecimal digits */
+#define DIGEST_TEXT_LEN	  (2 * sizeof(struct digest) + 1)
 
 /* The kinds of entry that the log itself understands. */
 enum log_type {
@@ -44,6 +46,13 @@ struct members_content {
 	const char *reason;		 /* may be NULL */
 	bool in;
 	int64_t until; /* the members' expiry in seconds since 1970; 0: never */
+	/* Its place among the entries of its group: its own clock and name, unless it restates
+	 * others. */
+	struct {
+		int64_t clock;
+		const char *name;
+	} rank;
+	bool is_restated;
 };
 
 /* The content of the four kinds of entry about the policy. */

@@ -201,6 +201,7 @@ ENUM_DECLARE(cluster_store);
 	F(optional_string, object, VIEWER, "the hash of the active policy")                       \
 	F(optional_string, head, VIEWER, "the hash of this host's cluster log")                   \
 	F(u64, entries, VIEWER, "number of entries in that log")                                  \
+	F(u32, log_percent, VIEWER, "how much of its capacity is used", .omit_empty = true)       \
 	F(u64, entries_refused, VIEWER, "entries of other hosts that were forged or malformed")   \
 	F(policy_fork_list, forks, VIEWER,                                                        \
 	  "policies that a fork has lost, until the next policy is applied")                      \

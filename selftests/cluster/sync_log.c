@@ -7,6 +7,7 @@
 #include "selftests/support/check.h"
 #include "common/base/json.h"
 #include "selftests/support/native_bpf/idle_env.h"
+#include "policy/policy.h"
 #include "sync/members.h"
 
 #define SELF	 2
@@ -23,6 +24,7 @@ static struct host {
 } host;
 static struct sync_env env;
 static struct arena arena;
+static bool meets_current_release;
 
 /* ---- The host -------------------------------------------------------------------------------- */
 
@@ -99,7 +101,9 @@ static void run(int64_t ms)
 /* Tells the core of a live host whose log is unlike any other. */
 static void meet(uint32_t id)
 {
-	const struct host_info info = {.name = "peer", .head = {{(uint8_t)id}}};
+	const struct host_info info = {.name = "peer",
+				       .head = {{(uint8_t)id}},
+				       .takes_large_objects = meets_current_release};
 	struct entry_record record = {.kind = ENTRY_HOST, .version = 1};
 	uint8_t bytes[WIRE_DATAGRAM], value[ENTRY_VALUE_MAX], *start;
 	struct member_record member = {.host = id, .state = MEMBER_ALIVE, .incarnation = 1};
@@ -312,14 +316,92 @@ static void test_disk(void)
 			CHECK(host.flipped == (alone ? 1 : 0));
 		}
 	}
-	TEST("a full log takes a policy, and nothing else")
+}
+
+static int append_record(const char *kind, bool has_content)
+{
+	_cleanup_json_ json_t *content = has_content ? json_object() : NULL;
+
+	return sync_log_append(host.sync,
+			       &(struct log_change){.kind = kind, .key = "k", .content = content});
+}
+
+static int append_members(const char *group, bool in, size_t nr)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+	_cleanup_json_ json_t *content = NULL;
+	_cleanup_free_ char *packed = NULL;
+
+	for (size_t i = 0; i < nr; i++)
+		*list_push(NULL, &list) = (struct group_prefix){
+			{.bytes = {0xfd, [14] = (uint8_t)(i >> 8), (uint8_t)i}},
+			.bits = DFW_ADDR_BITS};
+	packed = prefix_list_pack(&list);
+	content = json_pack("{s:s, s:b, s:s}", "group", group, "in", in, "packed", packed);
+	return sync_log_append(host.sync,
+			       &(struct log_change){.kind = "members", .content = content});
+}
+
+static void test_full_log(void)
+{
+	TEST("a full log takes the inventory, and whatever denies, removes or revokes")
 	{
 		START(NULL);
 		sync_log(host.sync)->bytes = LOG_BYTES_MAX;
-		CHECK(sync_log_append(host.sync, &(struct log_change){.kind = "note"}) == -E2BIG);
-		CHECK(propose(1, 'a') == 0);
-		sync_log(host.sync)->bytes += LOG_BYTES_MAX / LOG_RESERVE_SHARE;
-		CHECK(sync_policy_take_over(host.sync) == -E2BIG);
+		CHECK_EQ(append_record("token", true), -E2BIG);
+		CHECK_EQ(append_members("guests", true, 1), -E2BIG);
+		CHECK_EQ(append_members(POLICY_BLOCKED, true, 1000), -E2BIG);
+		CHECK_EQ(append_record(INVENTORY_KIND, true), 0);
+		CHECK_EQ(append_members(POLICY_BLOCKED, false, 1000), 0);
+	}
+	TEST("the inventory and long removals leave room for a block")
+	{
+		sync_log(host.sync)->bytes = LOG_BYTES_MAX + (96 << 20);
+		CHECK_EQ(append_record(INVENTORY_KIND, true), -E2BIG);
+		CHECK_EQ(append_members("guests", false, 1000), -E2BIG);
+		CHECK_EQ(append_members(POLICY_BLOCKED, true, 1), 0);
+	}
+	TEST("blocks leave room for revocations, quarantines and a rollback")
+	{
+		sync_log(host.sync)->bytes = LOG_BYTES_MAX + (112 << 20);
+		CHECK_EQ(append_members(POLICY_BLOCKED, true, 1), -E2BIG);
+		CHECK_EQ(append_members("guests", false, 1), 0);
+		CHECK_EQ(append_record("token", false), 0);
+		CHECK_EQ(append_record("host", true), 0);
+		CHECK_EQ(append_record(QUARANTINE_KIND, true), 0);
+		CHECK_EQ(append_record(RECORD_REMOVAL, true), 0);
+		CHECK_EQ(propose(1, 'a'), 0);
+		sync_log(host.sync)->bytes = 2 * LOG_BYTES_MAX;
+		CHECK_EQ(sync_policy_take_over(host.sync), -E2BIG);
+	}
+}
+
+/* Leaves a tenth of a long list, beside an absent host of this or the previous release. Returns the number
+ * of restatements that follow. */
+static size_t restatements_beside(bool is_current)
+{
+	size_t nr = 0;
+
+	START(NULL);
+	meets_current_release = is_current;
+	meet(OTHER);
+	run(60000); /* until it counts as dead */
+	CHECK(append_members("guests", true, 10000) == 0 &&
+	      append_members("guests", false, 9000) == 0 &&
+	      append_members("guests", false, 1) == 0);
+	run(1000);
+	list_for_each (entry, sync_log(host.sync))
+		if ((*entry)->members.is_restated)
+			nr++;
+	return nr;
+}
+
+static void test_mixed_cluster(void)
+{
+	TEST("survivors are restated only if every host reads their rank")
+	{
+		CHECK_EQ(restatements_beside(true), 1);
+		CHECK_EQ(restatements_beside(false), 0);
 	}
 }
 
@@ -328,6 +410,8 @@ int main(void)
 	test_ranks();
 	test_pulls();
 	test_disk();
+	test_full_log();
+	test_mixed_cluster();
 	TEST("a core does not start without a callback that another host can trigger")
 	{
 		env.log_save = NULL;

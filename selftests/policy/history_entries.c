@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Tests the set of entries against a twin that never forgets one. See L3 and L6 in
+/* Tests the set of entries against a twin that never forgets one. See L3, L6 and L10 in
  * docs/dev/sync-design.md. */
 #include <errno.h>
 #include <time.h>
@@ -8,11 +8,11 @@
 #include "ops/rpc/operation.h"
 #include "selftests/support/check.h"
 #include "common/base/json.h"
-#include "sync/entries.h"
+#include "sync/survivors.h"
 
 #define MEMBERS 3000
 
-static int64_t now_ms;
+static int64_t now_ms, stable_clock;
 static struct entries sets[2];
 static bool twin[MEMBERS];	  /* by the last entry of all */
 static bool enforced[2][MEMBERS]; /* by the changes that each set has reported */
@@ -62,11 +62,34 @@ static bool change(int host, int first, int second, bool in)
 	return append(&sets[host], host + 1, "members", NULL, content, NULL) == 1;
 }
 
+static struct compactor compactor_on(int host)
+{
+	return (struct compactor){.host = host + 1,
+				  .now = time(NULL),
+				  .stable_clock = stable_clock,
+				  .may_restate = true};
+}
+
+static bool restate(int host)
+{
+	const struct compactor compactor = compactor_on(host);
+	_cleanup_(survivor_plan_free) struct survivor_plan plan =
+		survivors_plan(&sets[host], &compactor);
+	bool all = true;
+
+	list_for_each (one, &plan)
+		all &= append(&sets[host], host + 1, "members", NULL, restatement_content(one),
+			      NULL) == 1;
+	return all;
+}
+
 static bool checkpoint(int host)
 {
+	const struct compactor compactor = compactor_on(host);
 	_cleanup_dict_ struct string_set parents = {};
-	json_t *content = entries_checkpoint(&sets[host], time(NULL), &parents);
+	json_t *content = entries_checkpoint(&sets[host], &parents);
 
+	survivors_keep(&sets[host], &compactor, &parents);
 	if (append(&sets[host], host + 1, "checkpoint", NULL, content, names_of(&parents)) != 1)
 		return false;
 	/* The next checkpoint is due by the growth from here. */
@@ -92,7 +115,7 @@ static size_t pull(int host)
 	return from->nr - shared;
 }
 
-static bool agrees_with_twin(int host)
+static void enforce_changes(int host)
 {
 	const struct member_history *history = dict_get(&sets[host].members, "g");
 	struct prefix_list *changed = &changed_group(&sets[host].changed, "g")->list;
@@ -103,6 +126,11 @@ static bool agrees_with_twin(int host)
 		enforced[host][member->address.bytes[14] << 8 | member->address.bytes[15]] =
 			members_entry_holds(member_history_entry(history, member->class), 0);
 	dict_clear(&sets[host].changed);
+}
+
+static bool agrees_with_twin(int host)
+{
+	enforce_changes(host);
 	return memcmp(enforced[host], twin, sizeof(twin)) == 0;
 }
 
@@ -129,6 +157,122 @@ static bool churn(int host, int nr, int members)
 		all &= change(host, 2 * first + host, 2 * second + host, rand_r(&seed) % 2);
 	}
 	return all;
+}
+
+/* Makes one entry with about every `every`th member. A host adds only members of its own, and
+ * removes any that it has. */
+static bool change_many(int host, bool in, int every, unsigned int *seed)
+{
+	_cleanup_prefixes_ struct prefix_list list = {};
+	_cleanup_free_ char *packed = NULL;
+
+	enforce_changes(host);
+	for (int n = 0; n < MEMBERS; n++) {
+		const bool is_eligible = in ? n % 2 == host : enforced[host][n];
+
+		if (!is_eligible || rand_r(seed) % every)
+			continue;
+		*list_push(NULL, &list) = nth_member(n);
+		twin[n] = in;
+	}
+	packed = prefix_list_pack(&list);
+	return append(&sets[host], host + 1, "members", NULL,
+		      json_pack("{s:s, s:b, s:s}", "group", "g", "in", in, "packed", packed),
+		      NULL) == 1;
+}
+
+/* Pushes the entries so far out of those that a checkpoint keeps for being new. */
+static bool age(int host)
+{
+	return append(&sets[host], host + 1, "members", NULL,
+		      json_pack("{s:s, s:s, s:o}", "group", "filler", "members", "", "reason",
+				json_sprintf("%0*d", 64 << 10, 0)),
+		      NULL) == 1;
+}
+
+static bool takes_random_step(unsigned int *seed)
+{
+	const int host = rand_r(seed) % 2, every = 1 << rand_r(seed) % 6;
+
+	switch (rand_r(seed) % 8) {
+	case 0:
+	case 1:
+		return change_many(host, true, every, seed);
+	case 2:
+	case 3:
+		return change_many(host, false, every, seed);
+	case 4:
+		return age(host) && restate(host);
+	case 5:
+		return age(host) && checkpoint(host);
+	case 6:
+		pull(host);
+		return true;
+	default:
+		if (every > 4)
+			return true;
+		stable_clock = entries_next_clock(&sets[host], now_ms);
+		now_ms = stable_clock;
+		return converge();
+	}
+}
+
+/* Returns how often the entries name a member. */
+static size_t nr_named(int host)
+{
+	size_t nr = 0;
+
+	list_for_each (entry, &sets[host])
+		nr += (*entry)->members.nr;
+	return nr;
+}
+
+static bool compact_both(void)
+{
+	bool all = true;
+
+	for (int turn = 0; turn < 4; turn++)
+		all &= age(turn % 2) && restate(turn % 2) && checkpoint(turn % 2) && converge();
+	return all;
+}
+
+static void test_restatements(void)
+{
+	unsigned int seed = 1;
+
+	TEST("entries with few members are merged once they are stable")
+	{
+		CHECK(compact_both());
+		CHECK_LT(300, sets[0].nr);
+		stable_clock = now_ms;
+		CHECK(compact_both());
+		CHECK_LT(sets[0].nr, 20);
+	}
+	TEST("hosts that restate and compact while apart agree with the twin")
+	{
+		for (int step = 0; step < (check_quickly() ? 600 : 20000); step++)
+			CHECK(takes_random_step(&seed));
+		CHECK(converge());
+	}
+	TEST("what is left names little more than the members")
+	{
+		size_t nr = 0;
+
+		CHECK(change_many(0, true, 1, &seed) && converge());
+		CHECK(change_many(1, false, 2, &seed) && converge() && compact_both());
+		for (int n = 0; n < MEMBERS; n++)
+			if (twin[n])
+				nr++;
+		CHECK_LT(nr_named(0), nr * 3 / 2);
+	}
+	TEST("a restatement is no change for dfwd")
+	{
+		CHECK(change_many(0, false, 2, &seed) && age(0) && converge());
+		CHECK(restate(0) && sets[0].items[sets[0].nr - 1]->members.is_restated);
+		CHECK(checkpoint(0) && pull(1));
+		entries_settle(&sets[1], 0);
+		CHECK_EQ(changed_group(&sets[1].changed, "g")->list.nr, 0);
+	}
 }
 
 static const struct log_entry *record(int host, const char *key)
@@ -193,6 +337,7 @@ int main(void)
 			      checkpoint(host));
 		CHECK(converge() && checkpoint(1) && converge());
 	}
+	test_restatements();
 	TEST("a seal leaves out a thief's checkpoint of the future, and its flood")
 	{
 		_cleanup_(entries_free) struct entries set = {};

@@ -437,6 +437,13 @@ static bool plants_blocks(int nr, int peer)
 	return r == 0;
 }
 
+static bool has_short_log(void)
+{
+	const json_int_t nr = number_of("-j cluster status", "entries");
+
+	return nr > 0 && nr < 500;
+}
+
 static void test_planted(void)
 {
 	TEST("other hosts refuse the entries that a host without the operator's role has made up")
@@ -479,7 +486,7 @@ static void test_planted(void)
 		start_on(0);
 		CHECK(all_decide(28, 7000, false));
 		for (int i = 0; i < HOSTS; i++)
-			CHECK(soon_shows_on(i, "{'entries':2049,'generation':18}"));
+			CHECK(soon_shows_on(i, "{'generation':18}") && until(has_short_log));
 		CHECK(in_step() && all_decide(22, 7000, false) && all_decide(20, 7013, true));
 	}
 }

@@ -162,6 +162,7 @@ const struct sync_env cluster_env = {
 	.host_revoked = env_host_revoked,
 	.host_purged = env_host_purged,
 	.host_admitted = env_host_admitted,
+	.host_operator = signatures_operator,
 	.ledger_write = env_ledger_write,
 	.ledger_drop = env_ledger_drop,
 	.object_get = env_object_get,

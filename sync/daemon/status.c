@@ -240,6 +240,7 @@ static void send_status(struct status_call *status)
 		.object = hash_text(arena, &status->manifest.active.object),
 		.head = hash_text(arena, &log.head),
 		.entries = d->log.set->nr,
+		.log_percent = entries_percent_used(d->log.set),
 		.entries_refused = sync_counters(d->cluster.sync)->log_refused,
 		.forks = revisions_forks(d, arena),
 		.clone_of = channels_clone(d->cluster.channels, d->cluster.host),

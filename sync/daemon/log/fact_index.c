@@ -131,6 +131,8 @@ const struct indexed_entry *fact_index_choose(const struct fact_index *index, ui
 
 		if (entry->host != host || entry->is_old || entry->nr_live > RESTATED_FACTS_MAX)
 			continue;
+		if (entry->is_unreadable)
+			return entry;
 		nr_own++;
 		if (nr_obsolete >= entry->nr_live && nr_obsolete >= most_obsolete) {
 			stalest = entry;

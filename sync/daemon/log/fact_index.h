@@ -18,6 +18,7 @@ struct indexed_entry {
 	const char *key;
 	uint32_t host;
 	bool is_old;	    /* it is in the form of release 0.8 */
+	bool is_unreadable; /* so it has no facts */
 	bool is_current;    /* for the caller */
 	size_t bytes;	    /* its size in the log */
 	struct facts facts; /* sorted by record */

@@ -15,7 +15,7 @@
 #define OFFER_AGAIN_MS 60000
 /* A removal that hides nothing is kept this long, for a host that is cut off but not yet missed. */
 #define REMOVALS_KEPT_MS (INT64_C(24) * 3600 * 1000)
-/* The inventory's share of the log. It also leaves the last quarter of a full log to blocks. */
+/* The inventory's share of the log. It has that room even if other entries fill the log. */
 #define INVENTORY_BYTES_MAX (LOG_BYTES_MAX / 8)
 
 /* ---- The hosts ------------------------------------------------------------------------------- */
@@ -59,17 +59,38 @@ static struct host_survey survey_hosts(struct syncd *d)
 	return survey;
 }
 
-/* The log of a restored or new host is incomplete at first, and so is any during a pull. */
+/* The log of a restored or new host is incomplete at first, and so is any during a pull. An entry
+ * that cannot be read may have any record. */
 static bool log_is_whole(const struct syncd *d)
 {
 	const struct sync_log_status status = sync_log_status(d->cluster.sync);
 
-	return status.informed && status.caught_up && !d->recovery.pending;
+	return status.informed && status.caught_up && !d->recovery.pending &&
+	       !d->inventory.unreadable[0];
 }
 
 /* ---- Reading the log ------------------------------------------------------------------------- */
 
-/* An entry that is malformed is ignored, on all hosts alike. */
+/* A revoked host will not replace its entry, which is then ignored on all hosts alike. */
+static void note_unreadable(struct syncd *d, const struct log_entry *logged)
+{
+	if (cluster_bans(d, logged->host))
+		return;
+	snprintf(d->inventory.unreadable, sizeof(d->inventory.unreadable),
+		 "the cluster log has an unreadable change of VMs by host %.64s: "
+		 "change any VM on that host, or revoke it",
+		 logged->where);
+}
+
+static void read_facts(struct indexed_entry *entry, const struct log_entry *logged)
+{
+	const char *text = json_text_or(logged->content, "facts", "");
+
+	entry->is_unreadable = facts_parse_packed(&entry->arena, text, &entry->facts) < 0;
+	if (entry->is_unreadable)
+		entry->facts = (struct facts){};
+}
+
 static void index_entries(struct syncd *d, const char *kind)
 {
 	struct logged_inventory *inventory = &d->inventory;
@@ -83,15 +104,15 @@ static void index_entries(struct syncd *d, const char *kind)
 			if (entry->is_old)
 				old_machines_read(&entry->arena, logged, &entry->facts);
 			else
-				facts_parse_packed(&entry->arena,
-						   json_text_or(logged->content, "facts", ""),
-						   &entry->facts);
+				read_facts(entry, logged);
 			fact_index_add(&inventory->index, entry);
 			inventory->has_had_entries = true;
 			inventory->has_old_facts |= entry->is_old;
 		}
 		if (entry)
 			entry->is_current = true;
+		if (entry && entry->is_unreadable)
+			note_unreadable(d, logged);
 	}
 }
 
@@ -103,6 +124,7 @@ static void update_index(struct syncd *d)
 	if (inventory->indexed_at == d->log.set->record_changes + 1)
 		return;
 	inventory->indexed_at = d->log.set->record_changes + 1;
+	inventory->unreadable[0] = '\0';
 	index_entries(d, INVENTORY_KIND);
 	index_entries(d, OLD_MACHINES_KIND);
 	dict_for_each (entry, &index->entries) {
@@ -123,16 +145,6 @@ static void update_index(struct syncd *d)
 static bool is_full(const struct syncd *d)
 {
 	return d->inventory.index.bytes >= INVENTORY_BYTES_MAX;
-}
-
-static int check_space(const struct syncd *d)
-{
-	const struct entries *set = d->log.set;
-
-	if (set->nr >= LOG_ENTRIES_MAX / 4 * 3 || set->bytes >= LOG_BYTES_MAX / 4 * 3)
-		return fail_quietly(-E2BIG, "the cluster log is nearly full, and keeps the rest of "
-					    "its room for blocks");
-	return 0;
 }
 
 /* Returns the facts that the log lacks. The ids of new records for which it has no room go to
@@ -238,9 +250,7 @@ static int publish_facts(struct syncd *d, const char *text, json_t *refused)
 	news = select_news(d, &arena, &offered, refused, old_changes);
 	if (!news.nr)
 		return 0;
-	r = check_space(d);
-	if (r == 0)
-		r = append_facts(d, &arena, &news, &hosts);
+	r = append_facts(d, &arena, &news, &hosts);
 	if (r < 0)
 		return r;
 	return append_old_changes(d, old_changes);
@@ -271,7 +281,7 @@ static void restate_old_entries(struct syncd *d)
 	list_for_each (fact, &live)
 		if (!is_restated(index, fact))
 			*list_push(&arena, &news) = *fact;
-	if (news.nr && check_space(d) == 0)
+	if (news.nr)
 		append_facts(d, &arena, &news, &hosts);
 }
 
@@ -578,6 +588,8 @@ const char *inventory_log_error(const struct syncd *d)
 		return d->inventory.in.error;
 	if (d->inventory.out.error[0])
 		return d->inventory.out.error;
+	if (d->inventory.unreadable[0])
+		return d->inventory.unreadable;
 	return is_full(d) ? INVENTORY_IS_FULL : NULL;
 }
 
@@ -644,15 +656,10 @@ SYNCD_SERVES(inventory_await, await_fact);
 static int check_authority(struct syncd *d, struct control_call *call, struct arena *arena,
 			   const struct empty *arguments)
 {
-	int r = 0;
-
 	(void)arena, (void)arguments;
 	if (!signatures_operator(d, d->cluster.host))
-		r = cluster_log_fail(-EPERM);
-	if (r == 0)
-		r = check_space(d);
-	if (r == 0)
-		control_done(call, NULL);
-	return r;
+		return cluster_log_fail(-EPERM);
+	control_done(call, NULL);
+	return 0;
 }
 SYNCD_SERVES(inventory_may_decide, check_authority);

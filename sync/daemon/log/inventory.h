@@ -14,7 +14,8 @@ struct logged_inventory {
 	struct fact_index index;
 	uint64_t indexed_at; /* the log's `record_changes` when the index was last updated, + 1 */
 	bool has_had_entries;
-	bool has_old_facts; /* entries of release 0.8 may have facts that no other entry has */
+	char unreadable[200]; /* the complaint about an entry that cannot be read, or "" */
+	bool has_old_facts;   /* entries of release 0.8 may have facts that no other entry has */
 	enum inventory_step step; /* with the dfwd that is connected */
 	bool is_lost;		  /* the log lacks all records, so dfwd must offer them again */
 

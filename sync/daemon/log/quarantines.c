@@ -6,10 +6,9 @@
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
 
-#define QUARANTINE_KIND "quarantine"
-#define SUBMITTED_MAX	12  /* in one request, which must fit QUERY_BYTES */
-#define SUBMIT_MS	250 /* the least time between two such requests of a host */
-#define RETRY_MS	5000
+#define SUBMITTED_MAX 12  /* in one request, which must fit QUERY_BYTES */
+#define SUBMIT_MS     250 /* the least time between two such requests of a host */
+#define RETRY_MS      5000
 
 /* Brings `logged` up to date, which invalidates pointers into it. */
 static void quarantine_log_read(struct syncd *d)

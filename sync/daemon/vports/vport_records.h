@@ -9,8 +9,6 @@
 struct policy;
 struct syncd;
 
-/* An operator host has removed a dead host's vport: {"name", "host", "epoch"}. */
-#define RECORD_REMOVAL "vport-removal"
 /* The reserved names, tags and addresses that a vport may use; see vport_grant(). */
 #define RECORD_GRANT "vport-grant"
 /* A vport (keyed by uuid) uses another's address, or a host (keyed by name) has too many such
