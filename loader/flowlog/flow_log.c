@@ -427,7 +427,12 @@ static void note_losses(struct flow_log *log)
 		lost_records_note(instance_of(log)->name, SCAN_LOSS_SOURCE,
 				  (uint64_t)(lost - log->noted_losses),
 				  "`dfwctl flow history` names the gaps");
+	else if (log->scan.nr_untold)
+		lost_records_note(instance_of(log)->name, SCAN_LOSS_SOURCE, 0,
+				  "the last bytes of flows are missing; `dfwctl flow history` "
+				  "names the gaps");
 	log->noted_losses = lost;
+	log->scan.nr_untold = 0;
 }
 
 void flow_log_tick(struct flow_log *log)

@@ -446,25 +446,27 @@ static struct vport_scan *begin_vport_scan(struct scan *scan, uint32_t slot, uin
 	const int64_t begun = scanned ? count_new_flows(scan, scanned, until_ns) : -1;
 	struct dfw_vport_state state = {};
 	struct vport_scan *vport_scan;
+	bool has_flows;
 
 	if (!scanned || (begun < 0 && tells == TELLS_NOTHING))
 		return NULL;
-	map_get(scanned->vport->state, ONLY_KEY, &state);
+	/* Without its counts, only the table itself can tell. */
+	has_flows = map_get(scanned->vport->state, ONLY_KEY, &state) < 0 ||
+		    confirmed_count(&state) || half_open_count(&state);
 	vport_scan = malloc(sizeof(*vport_scan));
 	if (!vport_scan) {
 		scan->batch->losses[LOSS_UNSEEN] += MAX(begun, 0);
 		return NULL;
 	}
-	*vport_scan =
-		(struct vport_scan){.scan = scan,
-				    .logs = begun >= 0,
-				    .tells = tells,
-				    .scanned = scanned,
-				    .until_ns = until_ns,
-				    .has_flows = confirmed_count(&state) || half_open_count(&state),
-				    .has_names = name_count(&state),
-				    .walk.map = -1,
-				    .due = begun + scanned->early};
+	*vport_scan = (struct vport_scan){.scan = scan,
+					  .logs = begun >= 0,
+					  .tells = tells,
+					  .scanned = scanned,
+					  .until_ns = until_ns,
+					  .has_flows = has_flows,
+					  .has_names = name_count(&state),
+					  .walk.map = -1,
+					  .due = begun + scanned->early};
 	return vport_scan;
 }
 
@@ -496,13 +498,18 @@ static int64_t count_unseen(const struct vport_scan *vport_scan)
 	       vport_scan->scanned->told;
 }
 
-/* Whether a flow has had packets since the last scan, and has then lapsed without an event. */
+/* Whether a flow may have had packets since the last scan, and then lapsed without an event. */
 static bool take_untold(struct scanned_vport *scanned)
 {
 	const uint64_t known_ns = MAX(scanned->since_ns, scanned->untold_ns);
-	struct dfw_vport_state state = {};
+	struct dfw_vport_state state;
+	const int r = map_get(scanned->vport->state, ONLY_KEY, &state);
 
-	map_get(scanned->vport->state, ONLY_KEY, &state);
+	if (r < 0) {
+		log_errno(r, "vport %s: cannot read whether the flow history lacks bytes",
+			  scanned->vport->spec->name);
+		return true;
+	}
 	scanned->untold_ns = state.untold_ns;
 	return state.untold_ns > known_ns;
 }
@@ -514,8 +521,10 @@ static void end_logging(struct vport_scan *vport_scan)
 	const int64_t unseen = count_unseen(vport_scan);
 
 	/* A flow that is missing as a whole has its own gap. */
-	if (take_untold(scanned) && unseen <= 0)
+	if (take_untold(scanned) && unseen <= 0) {
 		vport_scan->scan->batch->losses[LOSS_EVENTS]++;
+		vport_scan->scan->nr_untold++;
+	}
 	if (scanned->nameless && vport_scan->has_names)
 		find_names(vport_scan);
 	logged_flows_end_scan(&scanned->flows);

@@ -31,6 +31,8 @@ struct scan {
 	uint64_t until_ns;	 /* this scan counts the flows that began before this time */
 	uint64_t done_ns;	 /* `until_ns` of the last scan that is complete, or 0 */
 	uint64_t salt;		 /* for logged_flow_id() */
+	uint64_t
+		nr_untold; /* how often the last bytes of flows were missed; the caller resets it */
 	struct vport_scan *vport_scan;
 	uint32_t slot;		  /* the current vport's slot; DFW_MAX_VPORTS: the scan is over */
 	uint32_t nr_sparse;	  /* the vports with traffic but few flows that it has read */

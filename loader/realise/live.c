@@ -411,12 +411,13 @@ void live_tidy(struct live *live, const struct object *object)
 	for (size_t i = 0; i < changes.addresses.nr && r == 0; i++)
 		r = map_remove(live->exact, &changes.addresses.items[i].address);
 	compiled_changes_free(&changes);
+	/* The kernel reuses a removed element at once, but a packet may still be reading it. */
+	if (r == 0)
+		r = object_grace_period(object);
 	if (r < 0) {
 		log_errno(r, "cannot free addresses that are in no group any more");
 		live_forget(live);
 		return;
 	}
-	/* The kernel reuses a removed element at once, but a packet may still be reading it. */
-	object_grace_period(object);
 	live->touched = true;
 }

@@ -93,39 +93,49 @@ static int choose_tagged(struct vm_job *job, const struct vm_change *change)
 }
 
 /* dfwd saves other hosts' vports a moment after dfwsyncd has got them, and the lists show them. */
-static void wait_until_saved(const struct vm_job *job)
+[[nodiscard]] static int wait_until_saved(const struct vm_job *job)
 {
 	const uint64_t end_ns = monotonic_ns() + CATCH_UP_MS * 1000000ULL;
 	_cleanup_arena_ struct arena arena = {};
 	struct vport_info_list vports;
+	int r = operation_invoke(vport_list, job->context, &arena, NULL, &vports);
 
-	if (operation_invoke(vport_list, job->context, &arena, NULL, &vports) < 0) {
-		failure_forget();
-		return;
-	}
-	list_for_each (vport, &vports)
-		while (store_count_named(job->db, vport->name) == 0 && monotonic_ns() < end_ns)
+	if (r < 0)
+		return r;
+	list_for_each (vport, &vports) {
+		while ((r = store_count_named(job->db, vport->name)) == 0 &&
+		       monotonic_ns() < end_ns)
 			sleep_ms(10);
+		if (r < 0)
+			return r;
+	}
+	return 0;
 }
 
-static struct vm_nics nics_named(struct vm_job *job, const char *name)
+[[nodiscard]] static int find_nics(struct vm_job *job, const char *name, struct vm_nics *known)
 {
-	const struct vm_nics known = store_nics_named(job->db, job->arena, name);
+	int r;
 
-	if (known.nr || !job->db || !job->has_other_hosts || job->has_waited)
-		return known;
+	*known = store_nics_named(job->db, job->arena, name);
+	if (known->nr || !job->db || !job->has_other_hosts || job->has_waited)
+		return 0;
 	job->has_waited = true;
-	wait_until_saved(job);
-	return store_nics_named(job->db, job->arena, name);
+	r = wait_until_saved(job);
+	if (r < 0)
+		return r;
+	*known = store_nics_named(job->db, job->arena, name);
+	return 0;
 }
 
 /* The host that gets a name which is unknown here decides what it means. */
 static int choose_named(struct vm_job *job, const struct vm_change *change)
 {
-	const struct vm_nics known = nics_named(job, change->name);
 	struct vm_selection vm;
-	int r = as_invalid(vm_select(job->arena, &known, change->name, change->nic, &vm));
+	struct vm_nics known;
+	int r = find_nics(job, change->name, &known);
 
+	if (r == 0)
+		r = as_invalid(vm_select(job->arena, &known, change->name, change->nic, &vm));
 	if (r < 0)
 		return r;
 	if (!vm.nics.nr)
