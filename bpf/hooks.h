@@ -55,6 +55,10 @@ static __always_inline int pass_own_frame(context_t *ctx, const __u32 direction)
 		return bpf_redirect(ctx->ifindex, BPF_F_INGRESS);
 	}
 	ctx->mark = 0;
+	if (direction == DFW_IN && ctx->priority == DFW_PRIORITY_UNJUDGED) {
+		ctx->mark = DFW_MARK_PASS;
+		ctx->priority = 0;
+	}
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
 

@@ -391,6 +391,19 @@ static __always_inline int answer_always(context_t *ctx, struct packet *p,
 	return send_answer(ctx, p, config);
 }
 
+/* Do all members of a server cluster get this frame? Another one may be serving its connection. */
+static __always_inline bool is_for_cluster(context_t *ctx, const struct packet *p,
+					   const struct dfw_vport_config *config)
+{
+	__u8 destination[6];
+
+	if (p->direction != DFW_IN || config->flags & DFW_VPORT_HOST ||
+	    !context_load(ctx, 0, destination, sizeof(destination)))
+		return false;
+	return destination[0] & 1 ||
+	       (mac_of_nlb(destination) && !mac_equal(destination, config->macs[0].bytes));
+}
+
 /* Answers the packet if that is allowed. Returns the tc action. If a rule rejects the packet and it
  * gets no answer, changes the *reason to count. */
 static __always_inline int reject(context_t *ctx, struct packet *p,
@@ -400,7 +413,7 @@ static __always_inline int reject(context_t *ctx, struct packet *p,
 	__u32 per_second = config->profile.reject_per_second, why = DFW_REASON_REJECT_SILENT;
 	int action = TC_ACT_SHOT;
 
-	if (answerable(p)) {
+	if (answerable(p) && !is_for_cluster(ctx, p, config)) {
 		if (!state || !per_second ||
 		    !bucket_take(&state->bucket_reject_ns, p->now_ns, per_second, per_second))
 			why = DFW_REASON_REJECT_LIMIT;

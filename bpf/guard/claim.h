@@ -21,6 +21,7 @@
  *	claim_answer	the VM answers a question of dfwd
  *	claim_hear	another station uses, probes for or calls an address that the vport has
  *			learned
+ *	claim_solicit	the VM or another station looks for the other, by a refused address
  *
  * An event's direction tells who has acted. DFW_OUT: the VM; DFW_IN: another station.
  *
@@ -143,10 +144,10 @@ static __always_inline bool claim_event(struct packet *p, const struct dfw_addr 
 /* Reports the address to dfwd. These events have a rate limit per vport. False: not reported. */
 static __always_inline bool claim_tell(struct packet *p, const struct dfw_addr *addr, __u32 claim)
 {
+	const bool is_hint = claim == DFW_CLAIM_SENT || claim == DFW_CLAIM_SOLICITED;
 	struct dfw_vport_state *state = vport_state(p->slot);
 
-	if (!state ||
-	    (claim == DFW_CLAIM_SENT && state->bucket_claims_ns > p->now_ns + CLAIM_HINTS_NS) ||
+	if (!state || (is_hint && state->bucket_claims_ns > p->now_ns + CLAIM_HINTS_NS) ||
 	    !bucket_take(&state->bucket_claims_ns, p->now_ns, CLAIMS_PER_SECOND, CLAIMS_BURST))
 		return false;
 	return claim_event(p, addr, claim);
@@ -200,6 +201,14 @@ static __always_inline bool probe_is_free(const struct packet *p, const struct d
 	const __u64 *probe = bpf_map_lookup_elem(&probes, &key);
 
 	return probe && *probe == DFW_PROBE_FREE;
+}
+
+static __always_inline bool probe_is_refused(const struct packet *p, const struct dfw_addr *addr)
+{
+	struct dfw_probe_key key = probe_key(p, addr, DFW_PROBE_USE);
+	const __u64 *use = bpf_map_lookup_elem(&probes, &key);
+
+	return use && *use == DFW_USE_REFUSED;
 }
 
 /* Sets PACKET_PENDING if the VM has only just begun to use the address, and dfwd has not refused
@@ -259,6 +268,11 @@ DFW_STEP bool claim(struct packet *p, const struct dfw_addr *addr, __u32 as)
 	}
 	if (as == DFW_CLAIM_GIVEN) {
 		claim_lease(p, config, addr);
+		return false;
+	}
+	if (as == DFW_CLAIM_SOLICITED) {
+		if (probe_is_refused(p, addr))
+			claim_tell(p, addr, as);
 		return false;
 	}
 	if (probe_is_free(p, addr)) {
@@ -368,6 +382,18 @@ DFW_STEP bool claim_hear(struct packet *p, const struct dfw_addr *addr, __u32 as
 	if (as == DFW_CLAIM_USED || as == DFW_CLAIM_ANSWERED)
 		probe_hear(p, addr, checks);
 	return false;
+}
+
+/* Reports an ARP request or a neighbour solicitation between the address `own` and `other`, if dfwd
+ * has refused the former to the VM. */
+static __always_inline void claim_solicit(struct packet *p, const struct dfw_addr *own,
+					  const struct dfw_addr *other)
+{
+	const struct dfw_addr remote = p->key.remote, refused = *own;
+
+	p->key.remote = *other;
+	claim(p, &refused, DFW_CLAIM_SOLICITED);
+	p->key.remote = remote;
 }
 
 #endif

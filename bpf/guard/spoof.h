@@ -3,6 +3,7 @@
 #define DFW_BPF_SPOOF_H
 
 #include "bpf/guard/claim.h"
+#include "bpf/guard/macs.h"
 #include "bpf/parse/parse.h"
 #include "bpf/verdict.h"
 
@@ -348,7 +349,7 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 	if (p->direction == DFW_OUT) {
 		if (arp.sender_mac[0] & 1 && !vport_owns_mac(config, arp.sender_mac))
 			return DFW_REASON_ARP;
-		if (checked && !vport_owns_mac(config, arp.sender_mac))
+		if (checked && !vm_owns_mac(config, arp.sender_mac, p->bank))
 			return DFW_REASON_ARP_SPOOF;
 		/* A probe (RFC 5227 2.1.1) has no sender address and asks whether the target is
 		 * free. It claims nothing: the VM may learn that another host has the address. */
@@ -375,6 +376,8 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 		/* It is no spoofing to answer dfwd. */
 		if (vport_learns(config) && to_neutral)
 			return DFW_REASON_FOR_OTHERS;
+		if (arp.operation == bpf_htons(ARP_REQUEST))
+			claim_solicit(p, &sender, &target);
 		return claim_reason(p, DFW_REASON_ARP_SPOOF);
 	}
 	if (vport_learns(config)) {
@@ -386,10 +389,13 @@ DFW_STEP int spoof_arp(context_t *ctx, struct packet *p)
 			   !to_neutral);
 		if (p->flags & PACKET_LINK_CAST && !addr_equal(&sender, &target))
 			claim_hear(p, &target, only_asks ? DFW_CLAIM_ASKED : DFW_CLAIM_SENT, false);
+		if (arp.operation == bpf_htons(ARP_REQUEST) && !only_asks)
+			claim_solicit(p, &target, &sender);
 	}
 	/* Drop ARP that impersonates the VM. Learned addresses are exempt, since the VM must see
 	 * conflicts over them (RFC 5227 2.4). */
-	if ((checked && vport_owns_mac(config, arp.sender_mac) && !mac_shared(arp.sender_mac)) ||
+	if ((checked && vport_owns_mac(config, arp.sender_mac) &&
+	     !vport_shares_mac(config, arp.sender_mac)) ||
 	    (config->profile.flags & DFW_PROFILE_GUARD_ADDRESS &&
 	     vport_owns_alone(config, &sender)))
 		return DFW_REASON_ARP_SPOOF;
@@ -416,9 +422,18 @@ struct nd_walk {
 	__u32 offset;
 	__u32 end;
 	int reason;
+	__u8 bank;
 	__u8 direction;
 	__u8 unspecified; /* the source address is :: */
 };
+
+/* The VM must name a MAC of its own, and other stations must not. */
+static __always_inline bool nd_names_wrong_mac(const struct nd_walk *walk, const __u8 *mac)
+{
+	if (walk->direction == DFW_OUT)
+		return !vm_owns_mac(walk->config, mac, walk->bank);
+	return vport_owns_mac(walk->config, mac) && !vport_shares_mac(walk->config, mac);
+}
 
 static long nd_option(__u64 index __attribute__((unused)), void *data)
 {
@@ -443,8 +458,7 @@ static long nd_option(__u64 index __attribute__((unused)), void *data)
 		const struct dfw_vport_config *config = walk->config;
 
 		if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC &&
-		    vport_owns_mac(config, option.link) != (walk->direction == DFW_OUT) &&
-		    (walk->direction == DFW_OUT || !mac_shared(option.link))) {
+		    nd_names_wrong_mac(walk, option.link)) {
 			walk->reason = DFW_REASON_ND_SPOOF;
 			return 1;
 		}
@@ -464,6 +478,7 @@ static __always_inline int nd_options(context_t *ctx, struct packet *p,
 		.offset = p->headers.l4_offset + header,
 		.end = p->headers.l4_offset + p->headers.l4_bytes,
 		.reason = DFW_REASON_ND,
+		.bank = p->bank,
 		.direction = p->direction,
 		.unspecified = unspecified,
 	};
@@ -512,6 +527,8 @@ static __always_inline void nd_hear_solicitation(struct packet *p, const struct 
 
 	if (!claim_hear(p, source, DFW_CLAIM_USED, true) && p->flags & PACKET_LINK_CAST)
 		claim_hear(p, target, only_asks ? DFW_CLAIM_ASKED : DFW_CLAIM_SENT, false);
+	if (!only_asks)
+		claim_solicit(p, target, source);
 }
 
 /* Checks neighbour discovery and MLD. RFC 4861 6.1 and 7.1 require hop limit 255, code 0 and no
@@ -603,8 +620,11 @@ DFW_STEP int spoof_nd(context_t *ctx, struct packet *p)
 
 	if (p->direction == DFW_OUT && !unspecified &&
 	    !(nd_only_asks(p, source) ? !checked || vport_may_claim(config, &target)
-				      : spoof_use(p, config, source, true)))
+				      : spoof_use(p, config, source, true))) {
+		if (p->headers.icmp_type == ICMP6_NEIGHBOUR_SOLICITATION)
+			claim_solicit(p, source, &target);
 		return claim_reason(p, DFW_REASON_ND_SPOOF);
+	}
 	/* Learned addresses are exempt, since the VM must see conflicts over them (RFC 4862
 	 * 5.4.4). */
 	if (checked && p->direction == DFW_IN && vport_owns_alone(config, source))
@@ -694,7 +714,7 @@ struct bootp {
 #define DHCP_OPTION_MESSAGE 53
 #define DHCP_ACK	    5
 
-/* Is this BOOTP reply for the VM's DHCP client? Normally it must name one of the vport's MACs. If
+/* Is this BOOTP reply for the VM's DHCP client? Normally it must name one of the VM's MACs. If
  * the vport has no MACs, or checks neither MACs nor learned addresses, it is enough that the frame
  * is unicast to the MAC that the reply names. */
 static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p,
@@ -705,7 +725,7 @@ static __always_inline bool dhcp_names_us(context_t *ctx, const struct packet *p
 
 	if (bootp->op != BOOTP_REPLY)
 		return false;
-	if (vport_owns_mac(config, bootp->client_mac))
+	if (vm_owns_mac(config, bootp->client_mac, p->bank))
 		return true;
 	if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC)
 		return false;

@@ -66,17 +66,19 @@ static __always_inline int parse_ethernet(context_t *ctx, struct packet *p,
 	if (p->direction == DFW_OUT) {
 		if (ethernet.source[0] & 1 ||
 		    (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC &&
-		     !vport_owns_mac(config, ethernet.source)))
+		     !vm_owns_mac(config, ethernet.source, p->bank)))
 			return DFW_REASON_SOURCE_MAC;
 	} else if (config->nr_macs && config->profile.flags & DFW_PROFILE_GUARD_MAC) {
-		if (vport_owns_mac(config, ethernet.source) && !mac_shared(ethernet.source) &&
+		if (vport_owns_mac(config, ethernet.source) &&
+		    !vport_shares_mac(config, ethernet.source) &&
 		    !is_hairpin(ctx, config, &ethernet)) {
 			/* The VM of a held vport may well run on another host. */
 			if (config->flags & DFW_VPORT_HELD)
 				return DFW_REASON_MOVING;
 			return DFW_REASON_OWN_MAC;
 		}
-		if (!(ethernet.destination[0] & 1) && !vport_owns_mac(config, ethernet.destination))
+		if (!(ethernet.destination[0] & 1) &&
+		    !vm_owns_mac(config, ethernet.destination, p->bank))
 			return DFW_REASON_DESTINATION_MAC;
 	}
 	return VERDICT_PASS;

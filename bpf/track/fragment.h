@@ -135,14 +135,13 @@ static long fragment_forget(void *map, const void *key, void *record, void *befo
 }
 
 /* Forgets datagrams that began before that time. */
-DFW_STEP int fragments_forget(struct packet *p, __u64 before_ns)
+static __always_inline void fragments_forget(struct packet *p, __u64 before_ns)
 {
-	void *inner = p ? fragments_of(p) : NULL;
+	void *inner = fragments_of(p);
 	__u64 before = before_ns;
 
 	if (inner)
 		bpf_for_each_map_elem(inner, fragment_forget, &before, 0);
-	return 0;
 }
 
 /* Records a first fragment that has passed. Returns 0 or a negative errno. */

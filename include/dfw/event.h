@@ -40,7 +40,14 @@ enum dfw_claim {
 	DFW_CLAIM_GIVEN = 6,	/* a DHCP server has leased it to `mac`, the VM */
 	DFW_CLAIM_KEPT = 7,	/* the VM answers dfwd's probe, so it still has the address */
 	DFW_CLAIM_ANSWERED = 8, /* an unverified ARP or ND answer attributes the address to `mac` */
+	/* The VM asks by ARP or ND for key.remote, from an address that it is refused. With DFW_IN,
+	 * key.remote asks for that address. */
+	DFW_CLAIM_SOLICITED = 9,
 };
+
+/* With DFW_MARK_TURN, the skb->priority of a probe that dfwd sends from an address which the vport
+ * does not have. It passes regardless of the vport's checks. */
+#define DFW_PRIORITY_UNJUDGED 0xdf3e0100
 
 /* One record of the ring buffer `events`. `event_losses` counts overflows. */
 struct dfw_event {

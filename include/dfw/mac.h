@@ -27,4 +27,22 @@ DFW_OF_MAC bool mac_shared(const __u8 *mac)
 	       (mac[0] == 0 && mac[1] == 0 && mac[2] == 0x5e && mac[3] == 0 && mac[4] <= 2);
 }
 
+/* Has the MAC the form that all members of Microsoft's NLB have in unicast mode? A random MAC may
+ * have it too, so it is a cluster's only if it is not a vport's first. */
+DFW_OF_MAC bool mac_of_nlb(const __u8 *mac)
+{
+	return mac[0] == 0x02 && mac[1] == 0xbf;
+}
+
+/* May other vports have this MAC of a vport, whose first MAC is `first`? */
+DFW_OF_MAC bool mac_shared_beside(const __u8 *mac, const __u8 *first)
+{
+	if (!mac_of_nlb(mac))
+		return mac_shared(mac);
+	for (int i = 0; i < 6; i++)
+		if (mac[i] != first[i])
+			return true;
+	return false;
+}
+
 #endif

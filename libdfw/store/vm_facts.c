@@ -212,8 +212,10 @@ static struct vm_record find_base(const struct vm_write *write, const struct vm_
 	    (source == FROM_COMMAND || write->before->record.version <= known->version))
 		base = write->before->record;
 	else if (write->found.ids.nr && record->version == known->version)
-		base = (struct vm_record){
-			.vm = record->vm, .nic = known->nic, .described_by = record->described_by};
+		base = (struct vm_record){.vm = record->vm,
+					  .nic = known->nic,
+					  .held = record->held,
+					  .described_by = record->described_by};
 	if (!is_bound)
 		base.nic = (struct string_map){};
 	return base;
@@ -238,6 +240,7 @@ static void write_settings(struct vm_write *write, enum vm_facts_source source, 
 		write_differences(write, FACT_VM, &base.vm, &record->vm);
 		write_differences(write, nic_prefix, &base.nic, &record->nic);
 	}
+	write_differences(write, FACT_HELD, &base.held, &record->held);
 	if (!streq(base.described_by, record->described_by))
 		write_value(write, FACT_DESCRIBED_BY, "", record->described_by);
 	if (is_newer)

@@ -4,10 +4,12 @@
 #include <errno.h>
 #include <linux/if_packet.h>
 #include <netinet/ip.h>
+#include <netinet/ip6.h>
 #include <netinet/tcp.h>
 #include <string.h>
 #include <sys/socket.h>
 
+#include <dfw/event.h>
 #include <dfw/steering.h>
 #include <dfw/vport.h>
 
@@ -25,6 +27,9 @@
 #define ARP_ETHERNET	   1
 #define ARP_REQUEST	   1
 #define RARP_REQUEST	   3
+#define ICMP4_ECHO	   8
+#define ICMP6_ECHO	   128
+#define ECHO_BYTES	   8
 #define ICMP6_SOLICITATION 135
 #define ICMP6_ADVERT	   136
 #define ICMP6_OVERRIDE	   0x20000000 /* advertisement flag: replace the cached entry */
@@ -185,8 +190,8 @@ static uint32_t mark_to_vm(const struct address_probe *probe)
 	return DFW_MARK_PASS;
 }
 
-static int send_marked(const struct address_probe *probe, const struct probe_frame *frame,
-		       uint32_t mark)
+static int send_with_priority(const struct address_probe *probe, const struct probe_frame *frame,
+			      uint32_t mark, uint32_t priority)
 {
 	const struct sockaddr_ll to = {.sll_family = AF_PACKET, .sll_ifindex = (int)probe->ifindex};
 	static int fd = -1; /* stays open: closing a packet socket takes milliseconds */
@@ -194,9 +199,16 @@ static int send_marked(const struct address_probe *probe, const struct probe_fra
 	if (fd < 0)
 		fd = socket(AF_PACKET, SOCK_RAW | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
 	if (fd < 0 || setsockopt(fd, SOL_SOCKET, SO_MARK, &mark, sizeof(mark)) < 0 ||
+	    setsockopt(fd, SOL_SOCKET, SO_PRIORITY, &priority, sizeof(priority)) < 0 ||
 	    sendto(fd, frame->bytes, frame->nr, 0, (const struct sockaddr *)&to, sizeof(to)) < 0)
 		return -errno;
 	return 0;
+}
+
+static int send_marked(const struct address_probe *probe, const struct probe_frame *frame,
+		       uint32_t mark)
+{
+	return send_with_priority(probe, frame, mark, 0);
 }
 
 static int ask_arp(const struct address_probe *probe, const uint8_t mac[6], uint32_t sender,
@@ -319,6 +331,68 @@ int ask_announce_mac(const struct address_probe *probe)
 
 	put_rarp(&frame, probe);
 	return send_marked(probe, &frame, mark_from_vm(probe));
+}
+
+/* `sum` is that of the pseudo-header, which ICMP has only in IPv6. */
+static void put_echo(struct probe_frame *frame, uint8_t type, uint32_t sum)
+{
+	const uint8_t head[2] = {type};
+
+	frame_append(frame, head, sizeof(head));
+	append16(frame, internet_checksum(head, sizeof(head), sum));
+	append16(frame, 0);
+	append16(frame, 0);
+}
+
+static void put_echo4(struct probe_frame *frame, const struct dfw_addr *from,
+		      const struct dfw_addr *to)
+{
+	struct iphdr ip = {.version = 4,
+			   .ihl = sizeof(ip) / 4,
+			   .tot_len = htons(sizeof(ip) + ECHO_BYTES),
+			   .ttl = 1,
+			   .protocol = IPPROTO_ICMP};
+
+	memcpy(&ip.saddr, from->bytes + 12, sizeof(ip.saddr));
+	memcpy(&ip.daddr, to->bytes + 12, sizeof(ip.daddr));
+	ip.check = htons(internet_checksum((const uint8_t *)&ip, sizeof(ip), 0));
+	frame_append(frame, &ip, sizeof(ip));
+	put_echo(frame, ICMP4_ECHO, 0);
+}
+
+static void put_echo6(struct probe_frame *frame, const struct dfw_addr *from,
+		      const struct dfw_addr *to)
+{
+	const struct dfw_addr both[] = {*from, *to};
+	const uint16_t sum = ~internet_checksum((const uint8_t *)both, sizeof(both),
+						ECHO_BYTES + IPPROTO_ICMPV6);
+	struct ip6_hdr ip = {};
+
+	ip.ip6_vfc = 6 << 4;
+	ip.ip6_plen = htons(ECHO_BYTES);
+	ip.ip6_nxt = IPPROTO_ICMPV6;
+	ip.ip6_hlim = 1;
+	memcpy(&ip.ip6_src, from, sizeof(*from));
+	memcpy(&ip.ip6_dst, to, sizeof(*to));
+	frame_append(frame, &ip, sizeof(ip));
+	put_echo(frame, ICMP6_ECHO, sum);
+}
+
+int ask_router_by_echo(const struct address_probe *probe, const struct dfw_addr *router,
+		       const uint8_t router_mac[6])
+{
+	struct probe_frame frame = {};
+
+	if (addr_is_v4(router)) {
+		put_ethernet(&frame, router_mac, probe->mac, probe->vlan, ETHERTYPE_IP4);
+		put_echo4(&frame, &probe->address, router);
+	} else {
+		put_ethernet(&frame, router_mac, probe->mac, probe->vlan, ETHERTYPE_IP6);
+		put_echo6(&frame, &probe->address, router);
+	}
+	if (probe->reversed)
+		return send_marked(probe, &frame, DFW_MARK_PASS);
+	return send_with_priority(probe, &frame, DFW_MARK_TURN, DFW_PRIORITY_UNJUDGED);
 }
 
 static int send_packet(const struct address_probe *probe, const uint8_t to[6],

@@ -42,6 +42,10 @@ int ask_vm_by_probe(const struct address_probe *probe, bool has_answered);
 int ask_announce(const struct address_probe *probe);
 /* Announces the VM's MAC to the switches by RARP, as QEMU does. The address is not used. */
 int ask_announce_mac(const struct address_probe *probe);
+/* Sends an echo request from the address, which the vport need not have, to a router. That then
+ * looks for the address on the link to which it routes it. */
+int ask_router_by_echo(const struct address_probe *probe, const struct dfw_addr *router,
+		       const uint8_t router_mac[6]);
 /* Sends an IP packet on the VM's behalf. The vport's rules judge it like the VM's own. */
 int ask_send_from_vm(const struct address_probe *probe, const uint8_t next_hop[6],
 		     const uint8_t *packet, size_t bytes);

@@ -39,6 +39,7 @@ struct kept_address {
 	uint16_t search_vlan; /* the VLAN of a trunk on which it was last searched for */
 	/* how often all VLANs were searched; the limit once `vlan` is known */
 	uint8_t searches;
+	bool has_lease;	    /* a DHCP server has given or renewed it */
 	const char *ending; /* why the address must end, or NULL */
 };
 

@@ -8,24 +8,24 @@
 #include "policy/language/model.h"
 
 struct denial_search {
-	const struct realised *realised;
-	struct policy_vport own;
+	struct listed_members lists;
 	struct evaluator evaluator;
 	struct arena arena;
 	const struct subject *present, *neighbour, *next;
 };
 
-static bool lists_have(const void *data, const struct group *group, const struct dfw_addr *address)
+bool listed_members_have(const void *data, const struct group *group,
+			 const struct dfw_addr *address)
 {
-	const struct denial_search *search = data;
-	const struct group_members *members = &search->realised->members;
+	const struct listed_members *lists = data;
+	const struct group_members *members = &lists->realised->members;
 	struct group_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
 
 	for (size_t i = 0; i < members->nr_groups; i++) {
 		_cleanup_prefixes_ struct prefix_list found = {};
 
-		if (policy_members_group(search->realised->policy, members->groups[i].name,
-					 &search->own) != group)
+		if (policy_members_group(lists->realised->policy, members->groups[i].name,
+					 &lists->own) != group)
 			continue;
 		found = members_overlapping(&members->groups[i].list,
 					    &(struct prefix_list){.items = &single, .nr = 1});
@@ -39,7 +39,7 @@ static const struct subject *as_source(struct denial_search *search, const struc
 {
 	struct subject *subject = evaluate_subject(&search->arena, &search->evaluator, address);
 
-	evaluate_add_owner(&search->arena, subject, &search->own);
+	evaluate_add_owner(&search->arena, subject, &search->lists.own);
 	return subject;
 }
 
@@ -64,7 +64,7 @@ static bool has_denial(const struct realised *realised, const struct vport *vpor
 		       const struct dfw_addr *present, const struct dfw_addr *next)
 {
 	const struct policy *policy = realised->policy;
-	struct denial_search search = {.realised = realised, .own = vport_of_spec(vport->spec)};
+	struct denial_search search = {.lists = {realised, vport_of_spec(vport->spec)}};
 	struct dfw_addr neighbour = *present;
 	bool is_found;
 
@@ -72,7 +72,7 @@ static bool has_denial(const struct realised *realised, const struct vport *vpor
 		return false;
 	/* This one is in the same /24 or /120, but in no smaller prefix with the address. */
 	neighbour.bytes[sizeof(neighbour.bytes) - 1] ^= 0x80;
-	search.evaluator = (struct evaluator){policy, lists_have, .data = &search};
+	search.evaluator = (struct evaluator){policy, listed_members_have, .data = &search.lists};
 	search.present = as_source(&search, present);
 	search.neighbour = as_source(&search, &neighbour);
 	search.next = as_source(&search, next ? next : &neighbour);

@@ -7,6 +7,18 @@
 
 #include "loader/realise/realised.h"
 
+struct group;
+
+/* The members that groups have got at run time, as one vport sees them. */
+struct listed_members {
+	const struct realised *realised;
+	struct policy_vport own;
+};
+
+/* A `has_member` of struct evaluator, whose `data` is a struct listed_members. */
+bool listed_members_have(const void *data, const struct group *group,
+			 const struct dfw_addr *address);
+
 /* Whether a denial singles out this address of the vport. */
 bool denied_address_is_singled_out(const struct realised *realised, const struct vport *vport,
 				   const struct dfw_addr *address);

@@ -7,6 +7,7 @@
 #include "loader/learn/denied_addresses.h"
 #include "loader/learn/holdings.h"
 #include "loader/learn/questions.h"
+#include "loader/learn/rights.h"
 #include "loader/learn/standby.h"
 #include "loader/state/events.h"
 
@@ -42,6 +43,19 @@ static struct kept_address *find_kept(struct vport *vport, const struct dfw_addr
 	/* A free entry exists: the array is as large as the limit of addresses. */
 	*unused = (struct kept_address){.address = *address, .kept_ns = monotonic_ns()};
 	return unused;
+}
+
+struct kept_address *holdings_find(struct vport *vport, const struct dfw_addr *address)
+{
+	return find_kept(vport, address);
+}
+
+bool holdings_have_ended(const struct vport *vport, const struct dfw_addr *address)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(vport->kept); i++)
+		if (same_address(&vport->kept[i].address, address))
+			return !spec_has(vport->spec, address);
+	return false;
 }
 
 /* Whether the VM may still be probing its new lease, and so need not answer for it. */
@@ -120,6 +134,7 @@ void holdings_begin(struct learn *learn, struct vport *vport, const struct claim
 	*kept = (struct kept_address){.address = claim->address,
 				      .learned_ns = now,
 				      .kept_ns = now,
+				      .has_lease = claim_is_leased(learn, claim),
 				      .vlan = claim->vlan,
 				      .searches = SEARCHES};
 	memcpy(kept->mac, claim->mac, sizeof(kept->mac));
@@ -318,7 +333,9 @@ static bool has_long_lacked_carrier(const struct vport *vport)
 static bool is_irreplaceable(struct learn *learn, struct vport *vport,
 			     const struct kept_address *kept)
 {
-	return !kept->remote_ns && !runs_without(vport, kept) &&
+	if (kept->remote_ns || runs_without(vport, kept))
+		return false;
+	return rights_are_recorded(vport->spec, &kept->address) ||
 	       privileges_find(learn->privileges, vport, &kept->address);
 }
 

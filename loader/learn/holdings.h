@@ -10,6 +10,10 @@
 
 #include "loader/learn/learn.h"
 
+/* Returns the evidence about an address that the vport has. */
+struct kept_address *holdings_find(struct vport *vport, const struct dfw_addr *address);
+/* Whether the vport has had the address since dfwd's start, and has it no longer. */
+bool holdings_have_ended(const struct vport *vport, const struct dfw_addr *address);
 /* Begins the evidence about an address that the claim has won. */
 void holdings_begin(struct learn *learn, struct vport *vport, const struct claim *claim);
 /* Takes the VM's answer for an address. False: neither the vport nor a sibling has the address. */

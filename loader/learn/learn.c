@@ -15,6 +15,7 @@
 #include "loader/learn/owners.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/refusals.h"
+#include "loader/learn/rights.h"
 #include "loader/learn/seek.h"
 #include "loader/learn/standby.h"
 #include "loader/learn/vouchers.h"
@@ -101,6 +102,8 @@ void learn_note(struct learn *learn, const struct dfw_event *event)
 		return;
 	if (event->type != DFW_EVENT_ADDRESS)
 		note_drop(learn, vport, event);
+	else if (event->reason == DFW_CLAIM_SOLICITED)
+		refusals_note_solicitation(learn, event);
 	else if (event->direction == DFW_OUT)
 		note_own(learn, vport, event);
 	else
@@ -378,6 +381,24 @@ static void review_addresses(struct learn *learn, bool all)
 	wait_after(learn, r);
 }
 
+static void review_rights(struct learn *learn)
+{
+	_cleanup_wanted_ struct wanted wanted = {};
+	_cleanup_arena_ struct arena arena = {};
+	const struct rights_changes changes = rights_review(learn, &arena);
+	bool has_changed = false;
+	int r;
+
+	if (!changes.nr)
+		return;
+	r = wanted_extend(&wanted, learn->vports, NULL);
+	for (size_t i = 0; i < changes.nr && r == 0; i++)
+		has_changed |= rights_apply(learn, &wanted, &changes.items[i]);
+	if (has_changed)
+		r = realise_learned(learn->realised, &wanted);
+	wait_after(learn, r);
+}
+
 bool learn_tick(struct learn *learn)
 {
 	const uint64_t now = monotonic_ns();
@@ -394,6 +415,8 @@ bool learn_tick(struct learn *learn)
 	if (!is_new_second)
 		return false;
 	learn->tick_ns = now + SECOND_NS;
+	if (now >= learn->wait_ns)
+		review_rights(learn);
 	question_sweep_recent(learn);
 	claims_expire_free(learn);
 	return true;

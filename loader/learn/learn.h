@@ -20,6 +20,9 @@
  *	owners.c	the decision of a claim, and given addresses
  *	privileges.c	the addresses that give rights
  *	vouchers.c	the claims that may win those
+ *	rights.c	the privileged addresses in a VM's record
+ *	failover.c	the VMs between which those may move
+ *	new_subnet.c	the proof that a link has a further subnet
  *	standby.c	service addresses for which a previous master still answers
  *	carrier.c	devices without a carrier
  *	holdings.c	learned addresses: leased, answered, asked or silent
@@ -84,6 +87,13 @@ struct recent_address {
 	uint32_t nr_moves;	/* moves between vports since `first_move_ns` */
 };
 
+/* The evidence that the subnet of a refused address is on its VM's link. Unknown addresses are 0. */
+struct subnet_proof {
+	struct dfw_addr gateway;   /* the VM has asked for it */
+	struct dfw_addr neighbour; /* it has asked for the refused address */
+	uint8_t questions;	   /* to the gateway */
+};
+
 /* An address that a VM has probed for, and may use from its first packet on. */
 struct free_address {
 	uint32_t slot;
@@ -111,6 +121,11 @@ struct learn {
 		LIST_OF(struct space_address) unsent;
 		uint64_t send_ns; /* when the other hosts may be asked again */
 	} seek;
+	struct {
+		uint32_t revision; /* the active one when the last round began */
+		bool is_due;	   /* something else has changed since then */
+		uint32_t slots_left;
+	} rights;
 	uint64_t wait_ns; /* after a failed table update, learning pauses until this time */
 	uint64_t tick_ns;
 	/* In a cluster: until this time after dfwd's start, dfwsyncd may not be connected yet, or

@@ -12,6 +12,8 @@
 #include "loader/learn/holdings.h"
 #include "loader/learn/owners.h"
 #include "loader/learn/questions.h"
+#include "loader/learn/refusals.h"
+#include "loader/learn/rights.h"
 #include "loader/learn/vouchers.h"
 
 #define HOLD_NS (SECOND_NS * 5 / 2) /* the least time between moves beyond MOVES_MAX */
@@ -116,6 +118,19 @@ static const struct remote_vport *find_remote_owner(const struct learn *learn,
 	return NULL;
 }
 
+/* Returns the privilege for which a claim without a voucher is refused. */
+static enum privilege find_unearned(const struct learn *learn, const struct claim *claim)
+{
+	const struct vport *vport = claimant(learn, claim);
+	const enum privilege privilege =
+		privileges_on_link(learn->privileges, vport, claim->vlan, &claim->address,
+				   refusals_neighbour(learn, claim));
+
+	if (privilege && rights_of_claim(learn, claim) == RIGHT_NONE)
+		return privilege;
+	return privileges_of_evasion(learn->privileges, vport, &claim->address);
+}
+
 /* A prefix of the claimant takes precedence over a reservation and over a machine outside. So does
  * a lease over the latter: a DHCP server may pass a machine's address on. */
 bool owners_find_given(const struct learn *learn, const struct claim *claim,
@@ -137,8 +152,7 @@ bool owners_find_given(const struct learn *learn, const struct claim *claim,
 	else if (remote)
 		name_remote_owner(remote, claim, decision);
 	else if (!vouchers_cover(learn, claim))
-		decision->privilege =
-			privileges_of_claim(learn->privileges, vport, claim->vlan, &claim->address);
+		decision->privilege = find_unearned(learn, claim);
 	return decision->is_reserved || decision->privilege || local || remote;
 }
 
@@ -284,7 +298,7 @@ struct claim_decision owners_decide(struct learn *learn, struct wanted *wanted,
 		return decision;
 	if (spec_learn(wanted_change(candidate), &claim->address) < 0)
 		return (struct claim_decision){};
-	if (vouchers_cover(learn, claim))
+	if (vouchers_cover(learn, claim) || rights_of_claim(learn, claim) == RIGHT_VOUCHED)
 		spec_vouch(wanted_change(candidate), &claim->address);
 	for (; learner; learner = next_learner(wanted, candidate, claim, learner))
 		spec_forget(wanted_change(learner), &claim->address);

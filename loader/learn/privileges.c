@@ -423,8 +423,21 @@ static bool sets_apart(const struct named_prefix *named, const struct dfw_addr *
 	return is_foreign;
 }
 
+/* Whether the neighbour shows that the prefix is a whole subnet of the link. A narrower prefix may
+ * be a part of one, and a VM that has an address already is not the first of a new subnet. */
+static bool is_new_subnet(const struct named_prefix *named, const struct dfw_addr *address,
+			  const struct link_peers *peers, const struct dfw_addr *neighbour)
+{
+	const uint32_t site_bits = addr_is_v4(address) ? SITE_BITS4 : SITE_BITS6;
+
+	return neighbour && !peers->has_claimant && !peers->has_host &&
+	       named->prefix.bits <= peers->subnet_bits &&
+	       has_same_prefix(address, neighbour, site_bits);
+}
+
 static bool is_in_privileged_prefix(struct privileges *privileges, const struct vport *vport,
-				    uint16_t vlan, const struct dfw_addr *address)
+				    uint16_t vlan, const struct dfw_addr *address,
+				    const struct dfw_addr *neighbour)
 {
 	const struct policy_vport own = vport_of_spec(vport->spec);
 	const struct group_prefix single = {.address = *address, .bits = DFW_ADDR_BITS};
@@ -446,22 +459,31 @@ static bool is_in_privileged_prefix(struct privileges *privileges, const struct 
 				vlan, address);
 	list_for_each (named, &covers)
 		if (sets_apart(named, address, &peers) &&
+		    !is_new_subnet(named, address, &peers, neighbour) &&
 		    (!named->rules || rules_concern(privileges, named->rules, &own)))
 			return true;
 	return false;
 }
 
-enum privilege privileges_of_claim(struct privileges *privileges, const struct vport *vport,
-				   uint16_t vlan, const struct dfw_addr *address)
+enum privilege privileges_on_link(struct privileges *privileges, const struct vport *vport,
+				  uint16_t vlan, const struct dfw_addr *address,
+				  const struct dfw_addr *neighbour)
 {
 	const enum privilege privilege = privileges_find(privileges, vport, address);
 
 	if (privilege || !can_gain(privileges, vport) || spec_has_within(vport->spec, address))
 		return privilege;
 	index_policy(privileges->of_operator);
-	if (is_in_privileged_prefix(privileges->of_operator, vport, vlan, address))
+	if (is_in_privileged_prefix(privileges->of_operator, vport, vlan, address, neighbour))
 		return PRIVILEGE_OF_PREFIX;
-	if (denied_address_is_evaded(privileges->realised, vport, address))
+	return PRIVILEGE_NONE;
+}
+
+enum privilege privileges_of_evasion(const struct privileges *privileges, const struct vport *vport,
+				     const struct dfw_addr *address)
+{
+	if (can_gain(privileges, vport) && !spec_has_within(vport->spec, address) &&
+	    denied_address_is_evaded(privileges->realised, vport, address))
 		return PRIVILEGE_OF_EVASION;
 	return PRIVILEGE_NONE;
 }

@@ -32,10 +32,14 @@ void privileges_free(struct privileges *privileges);
  * anyway: within a prefix that it was given, or without guard-address. */
 enum privilege privileges_find(struct privileges *privileges, const struct vport *vport,
 			       const struct dfw_addr *address);
-/* Likewise for an address that the VM claims on this VLAN. Only here do prefixes and evasions
- * count: they are judged by the link and the VM's addresses at that moment. */
-enum privilege privileges_of_claim(struct privileges *privileges, const struct vport *vport,
-				   uint16_t vlan, const struct dfw_addr *address);
+/* Likewise for an address on this VLAN. Only here do prefixes count: they are judged by the link's
+ * addresses at that moment. `neighbour` is NULL, or has looked for the address on that link. */
+enum privilege privileges_on_link(struct privileges *privileges, const struct vport *vport,
+				  uint16_t vlan, const struct dfw_addr *address,
+				  const struct dfw_addr *neighbour);
+/* Returns PRIVILEGE_OF_EVASION if the VM would leave a denial by the address. */
+enum privilege privileges_of_evasion(const struct privileges *privileges, const struct vport *vport,
+				     const struct dfw_addr *address);
 /* Returns what the owner of a guest would gain by declaring the address or prefix for its vport.
  * Only the operator's rules count. */
 enum privilege privileges_of_declared(struct privileges *privileges, const struct policy_vport *own,

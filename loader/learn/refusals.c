@@ -5,9 +5,12 @@
 #include "libdfw/model/vports/claims.h"
 #include "libdfw/model/vports/machines.h"
 #include "loader/learn/holdings.h"
+#include "loader/learn/new_subnet.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/refusals.h"
+#include "loader/learn/rights.h"
 #include "loader/learn/standby.h"
+#include "loader/vms/vm_notices.h"
 
 #define FAILOVER_NS   (2 * SECOND_NS)  /* how long the previous master may still hold an address */
 #define WARNING_NS    (3 * SECOND_NS)  /* from then on a refusal is a problem */
@@ -28,6 +31,7 @@ struct refusal {
 	uint64_t due_ns;   /* when the VM is asked again */
 	uint8_t questions; /* since its last answer */
 	bool is_contested;
+	struct subnet_proof proof;
 };
 
 static struct refusal *find_refusal(const struct learn *learn, uint32_t slot,
@@ -189,6 +193,24 @@ bool refusals_uphold(struct learn *learn, const struct vport *vport, const struc
 	return true;
 }
 
+void refusals_note_solicitation(struct learn *learn, const struct dfw_event *event)
+{
+	struct refusal *refusal = find_refusal(learn, event->slot, &event->key.local);
+
+	if (refusal && refusal->decision.privilege == PRIVILEGE_OF_PREFIX)
+		new_subnet_note(learn, &refusal->claim, event, &refusal->proof);
+}
+
+const struct dfw_addr *refusals_neighbour(const struct learn *learn, const struct claim *claim)
+{
+	const struct refusal *refusal = find_refusal(learn, claim->slot, &claim->address);
+
+	if (!refusal || refusal->claim.vlan != claim->vlan ||
+	    !addr_is_unicast(&refusal->proof.neighbour))
+		return NULL;
+	return &refusal->proof.neighbour;
+}
+
 /* Asks the VM when due. Returns false if the refusal is over. */
 static bool goes_on(struct learn *learn, struct refusal *refusal)
 {
@@ -205,6 +227,7 @@ static bool goes_on(struct learn *learn, struct refusal *refusal)
 	refusal->questions++;
 	refusal->due_ns =
 		now + (is_problem(refusal) || refusal->is_contested ? PATIENT_NS : EAGER_NS);
+	new_subnet_ask(learn, claim, &refusal->proof);
 	if (standby_is_virtual_mac(vport, refusal->mac))
 		question_ask_router(learn, vport, &claim->address, claim->vlan, refusal->mac);
 	else
@@ -271,13 +294,14 @@ static const char *describe_holder(const struct learn *learn, struct arena *aren
 	return conflict_party(owner, arena);
 }
 
-static const char *describe_grant(struct arena *arena, const struct vport *vport,
-				  const char *address)
+static const char *describe_grant(const struct learn *learn, struct arena *arena,
+				  const struct vport *vport, const char *address)
 {
-	return arena_printf(arena,
-			    "grant it by `dfwctl vport set %s --ip +%s` (with --shared-ip at each "
-			    "VM if it fails over)",
-			    vport->spec->name, address);
+	const struct vm_nic nic = vm_nic_of_spec(arena, vport->spec);
+
+	return arena_printf(arena, "grant it by `dfwctl vport set %s --allow-ip +%s`",
+			    vm_notices_unique_name(learn->realised->instance->db, arena, &nic),
+			    address);
 }
 
 static const char *describe_refusal(const struct learn *learn, struct arena *arena,
@@ -290,12 +314,12 @@ static const char *describe_refusal(const struct learn *learn, struct arena *are
 	if (refusal->decision.is_reserved)
 		return arena_printf(arena,
 				    "VM %s is refused %s, which is in the group " POLICY_RESERVED
-				    ": change it, or run `dfwctl vport set %s --ip +%s`",
-				    vm, address, vport->spec->name, address);
+				    ": change it, or %s",
+				    vm, address, describe_grant(learn, arena, vport, address));
 	if (refusal->decision.privilege)
 		return arena_printf(arena, "VM %s is refused %s, %s: change it, or %s", vm, address,
 				    privilege_text(refusal->decision.privilege),
-				    describe_grant(arena, vport, address));
+				    describe_grant(learn, arena, vport, address));
 	if (refusal->decision.owner_has_learned)
 		handover = arena_printf(arena,
 					", or stop that and run `dfwctl vport set %s --forget %s`",
@@ -355,8 +379,29 @@ static void list_unvouched(const struct learn *learn, struct arena *arena,
 			"by "
 			"`dfwctl vport set %s --forget %s`",
 			vm_name(spec->vm, spec->name), address, privilege_text(privilege),
-			describe_grant(arena, vport, address), spec->name, address);
+			describe_grant(learn, arena, vport, address), spec->name, address);
 	}
+}
+
+static struct string_list list_stranded(const struct learn *learn, struct arena *arena,
+					struct vport *vport)
+{
+	const struct vport_spec *spec = vport->spec;
+	struct string_list texts = {};
+	char address[ADDR_TEXT_LEN];
+
+	for (size_t i = 0; i < spec->nr_learned && !spec_is_host(spec); i++) {
+		if (!rights_lack_standby(learn, vport, &spec->learned[i]))
+			continue;
+		addr_format(&spec->learned[i], address);
+		*list_push(arena, &texts) = arena_printf(
+			arena,
+			"VM %s has %s beside another address, and a standby would be denied it: "
+			"%s, and name there each VM that may take it over",
+			vm_name(spec->vm, spec->name), address,
+			describe_grant(learn, arena, vport, address));
+	}
+	return texts;
 }
 
 static void add_texts(struct arena *arena, struct string_map *map, const struct vport *vport,
@@ -373,8 +418,8 @@ static void add_texts(struct arena *arena, struct string_map *map, const struct 
 					      strings_joined(arena, &texts, "; ")};
 }
 
-static void describe_vport(const struct learn *learn, struct arena *arena,
-			   const struct vport *vport, struct address_problems *problems)
+static void describe_vport(const struct learn *learn, struct arena *arena, struct vport *vport,
+			   struct address_problems *problems)
 {
 	struct string_list refused = {}, conflicts = list_rivals(arena, vport), surplus = {};
 	struct string_list unvouched = {};
@@ -396,6 +441,7 @@ static void describe_vport(const struct learn *learn, struct arena *arena,
 	add_texts(arena, &problems->conflicts, vport, conflicts);
 	add_texts(arena, &problems->surplus, vport, surplus);
 	add_texts(arena, &problems->unvouched, vport, unvouched);
+	add_texts(arena, &problems->stranded, vport, list_stranded(learn, arena, vport));
 }
 
 struct address_problems refusals_describe(const struct learn *learn, struct arena *arena)

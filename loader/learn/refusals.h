@@ -17,6 +17,10 @@ bool refusals_add(struct learn *learn, const struct claim *claim,
 bool refusals_have(const struct learn *learn, uint32_t slot, const struct dfw_addr *address);
 /* Takes the event of a claim. Returns true if the address is contested, so the claim is void. */
 bool refusals_uphold(struct learn *learn, const struct vport *vport, const struct dfw_event *event);
+/* Takes a DFW_CLAIM_SOLICITED. */
+void refusals_note_solicitation(struct learn *learn, const struct dfw_event *event);
+/* Returns a station that has looked for the claimed address on the VM's link, or NULL. */
+const struct dfw_addr *refusals_neighbour(const struct learn *learn, const struct claim *claim);
 /* Asks the due questions, and drops the refusals that are over. */
 void refusals_tick(struct learn *learn);
 /* Drops all refusals of the vport. */
@@ -30,6 +34,7 @@ struct address_problems {
 	struct string_map conflicts; /* that lasts, or another machine holds its addresses, too */
 	struct string_map surplus;   /* it has no room for addresses of its VM */
 	struct string_map unvouched; /* it has learned an address that a rule has named since */
+	struct string_map stranded;  /* no other VM may take its service address over */
 };
 
 /* Describes the refused and contested addresses for `status`. */

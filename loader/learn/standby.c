@@ -27,7 +27,7 @@ static bool macs_have(const struct dfw_vport_mac *macs, size_t nr, const uint8_t
 	return false;
 }
 
-static bool is_service_address(const struct policy_vport *vport, const struct dfw_addr *address)
+bool standby_is_service_address(const struct policy_vport *vport, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (addresses_are_alike(&vport->addresses[i], address) &&
@@ -46,14 +46,14 @@ bool standby_needs_virtual_mac(const struct vport *vport, const struct dfw_addr 
 {
 	const struct policy_vport own = vport_of_spec(vport->spec);
 
-	return standby_is_virtual_mac(vport, mac) && is_service_address(&own, address);
+	return standby_is_virtual_mac(vport, mac) && standby_is_service_address(&own, address);
 }
 
 bool standby_overrules(const struct vport *vport, const struct dfw_addr *address)
 {
 	const struct policy_vport own = vport_of_spec(vport->spec);
 
-	return spec_is_quarantined(vport->spec) && is_service_address(&own, address);
+	return spec_is_quarantined(vport->spec) && standby_is_service_address(&own, address);
 }
 
 /* ---- Other vports ---------------------------------------------------------------------------- */
@@ -116,7 +116,7 @@ bool standby_ignores_answer(const struct learn *learn, const struct claim *claim
 
 	if (!find_holder(learn, vport, address_on(vport, claim->vlan, &claim->address), &holder) ||
 	    !macs_have(holder.macs, holder.nr_macs, mac) ||
-	    !is_service_address(&holder.vport, &claim->address))
+	    !standby_is_service_address(&holder.vport, &claim->address))
 		return false;
 	if (tags_get(holder.vport.tags, holder.vport.nr_tags, POLICY_QUARANTINE))
 		return true;

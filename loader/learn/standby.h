@@ -14,6 +14,8 @@
 
 #include "loader/learn/learn.h"
 
+/* Whether the vport has another address of that family, so that this one may be a service's. */
+bool standby_is_service_address(const struct policy_vport *vport, const struct dfw_addr *address);
 /* Whether the MAC is a virtual router's (RFC 9568 7.3), and is given to the vport. */
 bool standby_is_virtual_mac(const struct vport *vport, const uint8_t mac[6]);
 /* Whether only answers from the MAC defend the vport's learned address against a claim from it. */

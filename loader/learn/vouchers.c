@@ -2,6 +2,7 @@
 /* Tells whether more than a VM's own word vouches for the address that it claims. */
 #include "common/base/addr.h"
 #include "loader/hooks/attach.h"
+#include "loader/learn/holdings.h"
 #include "loader/learn/questions.h"
 #include "loader/learn/vouchers.h"
 
@@ -25,8 +26,7 @@ static bool list_has(const struct dfw_addr_list *list, const struct dfw_addr *ad
 
 /* ---- Claims ---------------------------------------------------------------------------------- */
 
-/* Whether the address ends in the modified EUI-64 of a MAC of the vport (RFC 4291 2.5.1). */
-static bool is_derived_from_mac(const struct vport_spec *spec, const struct dfw_addr *address)
+bool vouchers_derive_from_mac(const struct vport_spec *spec, const struct dfw_addr *address)
 {
 	for (size_t i = 0; i < spec->nr_macs; i++) {
 		const struct dfw_addr derived = addr_of_mac(spec->macs[i].bytes);
@@ -51,7 +51,7 @@ static bool was_held_before(const struct learn *learn, const struct claim *claim
 bool vouchers_cover(const struct learn *learn, const struct claim *claim)
 {
 	return claim_is_leased(learn, claim) || was_held_before(learn, claim) ||
-	       is_derived_from_mac(claimant(learn, claim)->spec, &claim->address);
+	       vouchers_derive_from_mac(claimant(learn, claim)->spec, &claim->address);
 }
 
 bool vouchers_only_surveyed(const struct learn *learn, const struct claim *claim)
@@ -74,6 +74,8 @@ void vouchers_note_held(struct learn *learn, const struct dfw_event *event)
 void vouchers_note_renewal(struct learn *learn, struct vport *vport, const struct dfw_addr *address)
 {
 	question_forget(learn, vport->slot, address, DFW_PROBE_LEASE);
+	holdings_find(vport, address)->has_lease = true;
+	learn->rights.is_due = true;
 	if (spec_is_vouched(vport->spec, address))
 		return;
 	spec_vouch(vport->spec, address);

@@ -12,6 +12,8 @@
 
 #include "loader/learn/learn.h"
 
+/* Whether the address ends in the modified EUI-64 of a MAC of the vport (RFC 4291 2.5.1). */
+bool vouchers_derive_from_mac(const struct vport_spec *spec, const struct dfw_addr *address);
 /* Whether something vouches for the claim. */
 bool vouchers_cover(const struct learn *learn, const struct claim *claim);
 /* Whether the VM has only answered its survey. It may have the address on an inner device, so a

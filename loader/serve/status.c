@@ -314,6 +314,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.refused_addresses = addresses.refused,
 		.surplus_addresses = addresses.surplus,
 		.unvouched_addresses = addresses.unvouched,
+		.stranded_addresses = addresses.stranded,
 		.not_learning = list_not_learning(d, arena),
 		.unsaved = list_unsaved(d, arena).nr > 0,
 		.unsaved_parts = list_unsaved(d, arena),

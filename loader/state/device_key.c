@@ -28,7 +28,7 @@ static size_t common_macs(const struct device_key *key, const struct device_key 
 	for (size_t i = 0; i < part->nr_macs; i++)
 		for (size_t k = 0; k < key->nr_macs; k++)
 			if (memcmp(part->macs[i], key->macs[k], sizeof(key->macs[k])) == 0) {
-				if (shared || !mac_shared(part->macs[i]))
+				if (shared || !mac_shared_beside(part->macs[i], part->macs[0]))
 					nr++;
 				break;
 			}

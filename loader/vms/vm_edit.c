@@ -16,6 +16,7 @@
 #include "loader/state/vports.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/vm_facts.h"
+#include "loader/learn/rights.h"
 #include "loader/outside/arrivals.h"
 #include "loader/outside/machines.h"
 #include "loader/realise/save.h"
@@ -218,6 +219,21 @@ int vm_edit_read_confirm(struct vport_spec *spec, bool is_new,
 	return 0;
 }
 
+/* Removes the VM's rights to these addresses, or to "all". */
+static void forget_held(struct arena *arena, struct vm_record *record,
+			const struct vport_spec *spec, const struct string_list *addresses)
+{
+	struct dfw_addr address;
+
+	list_for_each (text, addresses) {
+		if (streq(*text, "all"))
+			record->held.nr = 0;
+		else if (addr_parse(*text, &address) == 0)
+			settings_put(arena, &record->held, vm_held_key(arena, spec, &address),
+				     NULL);
+	}
+}
+
 /* Removes these learned addresses, or "all". The vport learns them again if the VM uses them. */
 static int forget_learned(struct vport_spec *spec, const struct string_list *addresses)
 {
@@ -229,7 +245,8 @@ static int forget_learned(struct vport_spec *spec, const struct string_list *add
 			spec_derive_addresses(spec);
 			continue;
 		}
-		if (addr_parse(*text, &address) < 0 || !spec_has_learned(spec, &address))
+		if (addr_parse(*text, &address) < 0 ||
+		    !(spec_has_learned(spec, &address) || rights_are_recorded(spec, &address)))
 			return fail(-EINVAL, "forget: vport %s has not learned \"%s\"", spec->name,
 				    *text);
 		spec_forget(spec, &address);
@@ -380,6 +397,8 @@ static bool change_record(const struct vm_plan *plan, const struct planned_nic *
 		settings_put(arena, &changes, "mode", NULL);
 	vm_record_change(arena, record, &changes, plan->is_for_vm);
 	vm_record_change_nic(arena, record, nic->old, nic->spec, plan->request);
+	if (plan->arguments && plan->arguments->forget)
+		forget_held(arena, record, nic->spec, plan->arguments->forget);
 	if (!spec_follower(nic->spec))
 		before.platform = record->platform;
 	return !record_equal(vm_record, &before, record);

@@ -52,8 +52,7 @@ static const char *as_options(struct arena *arena, const char *key, const char *
 	return strings_joined(arena, &options, " ");
 }
 
-/* Returns the VM's name, or its id if another VM has that name, too. */
-static const char *unique_name(struct db *db, struct arena *arena, const struct vm_nic *nic)
+const char *vm_notices_unique_name(struct db *db, struct arena *arena, const struct vm_nic *nic)
 {
 	const struct vm_nics named = store_nics_named(db, arena, nic->vm);
 
@@ -70,7 +69,8 @@ static const char *describe_override(struct db *db, struct arena *arena,
 				     const struct vm_override *override)
 {
 	const struct vm_nic nic = vm_nic_of_spec(arena, spec);
-	const char *tag = setting_tag_key(override->key), *target = unique_name(db, arena, &nic);
+	const char *tag = setting_tag_key(override->key),
+		   *target = vm_notices_unique_name(db, arena, &nic);
 	const char *what = tag ? arena_printf(arena, "tag %s", tag) : override->key;
 
 	if (setting_is_nics(override->key) || spec_is_host(spec))
@@ -231,7 +231,8 @@ static const char *describe_missed(struct db *db, struct missing *missing, const
 		*list_push(arena, &options) = as_options(arena, setting->key, setting->value);
 	if (!options.nr)
 		return NULL;
-	name = quoted_for_shell(arena, unique_name(db, arena, &missing->nics.items[0].own.nic));
+	name = quoted_for_shell(arena,
+				vm_notices_unique_name(db, arena, &missing->nics.items[0].own.nic));
 	return arena_printf(arena,
 			    "%s has not got `%.600s`; give that by `dfwctl vport set %s`, or run "
 			    "`dfwctl vm forget %s`",

@@ -6,7 +6,11 @@
  * key, and a sentence with the command that ends the notice as the value. */
 
 #include "common/system/db.h"
+#include "libdfw/model/vports/vm.h"
 #include "loader/change/vport_editor.h"
+
+/* Returns the VM's name, or its id if another VM has that name, too. */
+const char *vm_notices_unique_name(struct db *db, struct arena *arena, const struct vm_nic *nic);
 
 /* Lists the settings that an operator and a platform have given differently. */
 struct string_map vm_notices_overridden(struct db *db, struct arena *arena);

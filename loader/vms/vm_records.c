@@ -394,7 +394,8 @@ int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
 	}
 	heritage = vm_find_heritage(editor, &arena, spec, NULL);
 	if (!heritage.has_other_nics && describes_anew(request))
-		heritage = (struct vm_heritage){.last_version = heritage.last_version};
+		heritage = (struct vm_heritage){.record.held = heritage.record.held,
+						.last_version = heritage.last_version};
 	heritage.record.platform = record.platform;
 	record_copy(vm_record, &arena, &found, &heritage.record);
 	record = heritage.record;

@@ -148,8 +148,12 @@
 	  "--ip +PREFIX`") \
 	X(ADDRESS_UNGRANTED, "address-ungranted", false, \
 	  "A rule names an address that a VM has taken by itself.", \
-	  "if the rule means this VM, run `dfwctl vport set VPORT --ip +ADDRESS`; otherwise " \
+	  "if the rule means this VM, run `dfwctl vport set VM --allow-ip +ADDRESS`; otherwise " \
 	  "`--forget ADDRESS`") \
+	X(NO_STANDBY, "no-standby", true, \
+	  "A rule names a VM's further address, which could not fail over to another VM.", \
+	  "give its VMs the same tag app and the same rights, or name them all in `dfwctl vport " \
+	  "set VM... --allow-ip +ADDRESS`") \
 	X(DENIAL_EVADABLE, "denial-evadable", true, \
 	  "A denial depends on a value that a guest's owner can change.", \
 	  "add the tag to `registered-tags` in datacenter.cfg of Proxmox VE, or give dfw-follow " \

@@ -300,6 +300,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_ADDRESS_LIMIT, "%s", one->value);
 	list_for_each (one, &dfwd->unvouched_addresses)
 		add_problem(about(at, one->key), PROBLEM_ADDRESS_UNGRANTED, "%s", one->value);
+	list_for_each (one, &dfwd->stranded_addresses)
+		add_problem(about(at, one->key), PROBLEM_NO_STANDBY, "%s", one->value);
 	list_for_each (name, &dfwd->not_learning)
 		add_problem(
 			about(at, *name), PROBLEM_NOT_LEARNING,

@@ -144,6 +144,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(string_map, surplus_addresses, VIEWER,                                                   \
 	  "by vport: the addresses of its VM for which it has no room", .omit_empty = true)        \
+	F(string_map, stranded_addresses, VIEWER,                                                  \
+	  "by vport: the service addresses that no other VM may take over", .omit_empty = true)    \
 	F(string_map, unvouched_addresses, VIEWER,                                                 \
 	  "by vport: the addresses that its VM had merely taken, and that a rule names now",       \
 	  .omit_empty = true)                                                                      \

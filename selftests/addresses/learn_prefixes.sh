@@ -32,6 +32,8 @@ allow in from 10.1.1.0/24 service http
 allow in from 10.1.2.0/24 service https
 allow in from 10.1.3.0/24 service smtp
 allow in from 172.20.0.0/24 service snmp
+allow in from 172.21.0.0/24, fd21::/64 service ntp
+allow in from 172.22.0.0/28 service ldap
 default in drop
 default out allow
 EOP
@@ -48,6 +50,36 @@ it "a VM gets none in a part of that subnet with more rights" is_refused 3 10.1.
 it "nor one of a prefix that is foreign to the link" is_refused 3 172.20.0.5
 it "nor a second one in another named subnet" is_refused 2 10.1.2.5
 it "a link may have a further subnet of its site" learns 3 10.1.2.6
+
+# The wire is the router of each subnet. Linux answers ARP for all its addresses on each link.
+routed_elsewhere() {
+    forgets 3 && ip -n "$WIRE" link add other up type bridge &&
+        ip -n "$WIRE" addr add 172.21.0.253/24 dev other && stays_refused 3 172.21.0.5
+}
+stays_refused() {
+    claims "$@" && not in_vm "$1" ping -nq -c 1 -w 4 -I "$2" "${2%.*}.253" >/dev/null &&
+        ip -n "${VM[$1]}" addr del "$2/8" dev eth0 && not has "$@"
+}
+it "a VM gets no address in a subnet that its router has on another link" routed_elsewhere
+second_subnet() {
+    ip -n "$WIRE" link del other && ip -n "$WIRE" addr add 172.21.0.253/24 dev w0 &&
+        stays_refused 1 172.21.0.4 && claims 3 172.21.0.5 &&
+        until_true 30 in_vm 3 ping -nq -c 1 -W 1 172.21.0.253 >/dev/null
+}
+it "the first VM of a second subnet gets its address, but no VM of the first subnet" second_subnet
+second_subnet6() {
+    ip -n "${VM[1]}" addr add "${VM_IP6[1]}/64" dev eth0 nodad &&
+        until_true 30 in_vm 1 ping -nq -c 1 -W 1 "$WIRE_IP6" >/dev/null &&
+        ip -n "${VM[3]}" addr add fd21::5/64 dev eth0 nodad &&
+        not in_vm 3 ping -nq -c 1 -w 2 fd21::1 >/dev/null && not has 3 fd21::5 &&
+        ip -n "$WIRE" addr add fd21::1/64 dev w0 nodad &&
+        until_true 30 in_vm 3 ping -nq -c 1 -W 1 fd21::1 >/dev/null
+}
+it "likewise in IPv6" second_subnet6
+part_of_second() {
+    forgets 3 && ip -n "$WIRE" addr add 172.22.0.253/24 dev w0 && stays_refused 3 172.22.0.5
+}
+it "it gets none in a part of that subnet with more rights" part_of_second
 
 other_vlan() {
     forgets 3 && in_host bridge vlan add dev tap3 vid 20 pvid untagged && learns 3 172.20.0.6

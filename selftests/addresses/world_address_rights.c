@@ -113,7 +113,7 @@ static void test_refusals(void)
 		CHECK(!takes_briefly(cyd, 49) && !takes(cyd, 34));
 		live(CONFLICT_MS);
 		CHECK(status_says(true, "VM cyd is refused 10.77.0.34*more than to the others*"
-					"dfwctl vport set nic4 --ip +10.77.0.34"));
+					"dfwctl vport set cyd --allow-ip +10.77.0.34"));
 		firsts[34] = NULL;
 	}
 	TEST("...but one in its whole subnet, also if that is named in parts")
@@ -145,12 +145,30 @@ static void test_refusals(void)
 		live(CONFLICT_MS);
 		CHECK(status_says(true,
 				  "VM bob is refused 10.77.0.21, an address that a rule names*"
-				  "dfwctl vport set nic3 --ip +10.77.0.21"));
-		CHECK(runs("vport set nic3 --ip +10.77.0.21"));
+				  "dfwctl vport set bob --allow-ip +10.77.0.21"));
+		CHECK(runs("vport set bob --allow-ip +10.77.0.21"));
 		live(FAILOVER_MS);
 		CHECK(belongs_to(21, BOB) && belongs_to(3, BOB) && status_lacks("10.77.0.21"));
-		CHECK(runs("vport set nic3 --learn"));
-		CHECK(belongs_to(21, BOB) && status_lacks("10.77.0.21"));
+	}
+	TEST("the VM goes on learning, and the address is no stranger's while the VM is silent")
+	{
+		CHECK(takes_briefly(bob, 171));
+		stations[BOB].is_silent = true;
+		CHECK(!takes(cyd, 21));
+		firsts[21] = bob;
+		wakes(BOB);
+	}
+	TEST("a grant holds for all NICs of a VM, also for a reserved address, in any spelling")
+	{
+		CHECK(applies_rules(RULES "group dfw-reserved { 10.77.0.75 }\n"));
+		CHECK(!takes_briefly(ada2, 75));
+		CHECK(runs("vport set ada --allow-ip +10.77.0.75 --allow-ip +FD77:0::97"));
+		CHECK(runs("vport set ada --allow-ip -fd77::97") && !takes_briefly(ada2, 151));
+		CHECK(takes_briefly(ada2, 75) && !runs("vport set ada --allow-ip 10.77.0.32/28"));
+		CHECK(runs("vport set ada --allow-ip -10.77.0.75"));
+		CHECK(runs("vport set nic1 --forget 10.77.0.75"));
+		CHECK(!takes_briefly(ada2, 75) && applies_rules(RULES));
+		live(CONFLICT_MS);
 	}
 	TEST("a probe from before the rule does not let the first packet pass")
 	{
@@ -235,7 +253,8 @@ static void test_running_vms(void)
 		CHECK(adopts_eve());
 		live(FAILOVER_MS);
 		CHECK(belongs_to(25, EVE) && belongs_to(152, EVE) && may_send(eve, 67));
-		CHECK(restarts(eve) && status_lacks("address-"));
+		CHECK(restarts(eve) && status_says(false, "eve has 10.77.0.25 beside another"));
+		CHECK(!has_words(printed, "by using it"));
 		firsts[25] = firsts[152] = firsts[67] = NULL;
 	}
 	TEST("...but gets none that it takes afterwards, not even as its first")
@@ -268,8 +287,8 @@ static void test_later_rules(void)
 		CHECK(restarts(cyd));
 		live(CONFLICT_MS);
 		CHECK(belongs_to(90, CYD));
-		CHECK(status_says(true, "VM cyd has learned 10.77.0.90 by using it*nic4 --ip "
-					"+10.77.0.90*nic4 --forget 10.77.0.90"));
+		CHECK(status_says(false, "VM cyd has learned 10.77.0.90 by using it*cyd --allow-ip "
+					 "+10.77.0.90*nic4 --forget 10.77.0.90"));
 		CHECK(!has_words(printed, "10.77.0.22"));
 	}
 	TEST("it fails if that is a management address")
@@ -531,6 +550,204 @@ static void test_quarantined_nic(const char *name, const char *profile)
 	}
 }
 
+/* ---- Rights in the record -------------------------------------------------------------------- */
+
+#define SERVICE_RULES "allow to 10.77.0.25, 10.77.0.53, 10.77.0.54 service tcp 2\n"
+
+/* The VM configures the address, and announces it. Returns whether its vport then has it. */
+static bool learns(const struct nic *nic, int address)
+{
+	takes(nic, address);
+	return answers_for(nic, address);
+}
+
+/* Likewise, but the VM gives the address back to whoever has had it. */
+static bool learns_briefly(const struct nic *nic, int address)
+{
+	const struct nic *before = firsts[address];
+	const bool has_learned = learns(nic, address);
+
+	firsts[address] = NULL;
+	if (before)
+		takes(before, address);
+	return has_learned;
+}
+
+/* Gives the NIC a new vport before its VM starts, as a restore does. */
+static bool restores(const struct nic *nic, const char *options)
+{
+	const int number = number_of_nic(nic);
+	_cleanup_free_ char *tap = host_text("tap%d", nic->tap);
+
+	on(nic->host);
+	ctl("vport del nic%d", number);
+	live(FAILOVER_MS);
+	on(nic->host);
+	kernel_device(tap)->received = 0;
+	if (!say(ctl("vport add nic%d --dev %s --mac 02:00:00:00:77:%02x %s", number, tap, number,
+		     options)))
+		return false;
+	return learns(nic, number);
+}
+
+static void test_restores(void)
+{
+	TEST("a restored VM gets the address back that a rule names, and no other")
+	{
+		CHECK(applies_rules(SERVICE_RULES) && receives(eve, lease(eve, 53)));
+		CHECK(learns(eve, 53) && runs("vport set eve --allow-ip +10.77.0.25"));
+		CHECK(restores(eve, "--vm eve"));
+		CHECK(learns(eve, 53) && belongs_to(53, EVE) && status_lacks("10.77.0.53"));
+		CHECK(!learns_briefly(eve, 54) && learns_briefly(eve, 25));
+	}
+	TEST("a stranger does not, even with its MAC")
+	{
+		CHECK(restores(eve, "--vm mallory"));
+		CHECK(!learns(eve, 53) && !learns_briefly(eve, 25) && !learns_briefly(cyd, 53));
+	}
+	TEST("the right holds only in its network")
+	{
+		CHECK(restores(eve, "--vm eve --network default/other") && !learns(eve, 53));
+		CHECK(restores(eve, "--vm eve") && learns(eve, 53));
+	}
+	TEST("it ends when the lease passes to another VM, also for the time of that one's pause")
+	{
+		CHECK(restores(eve, "--vm eve"));
+		firsts[53] = NULL;
+		CHECK(receives(cyd, lease(cyd, 53)) && learns(cyd, 53));
+		unplug_station(cyd);
+		live(FAILOVER_MS);
+		CHECK(!learns_briefly(eve, 53));
+		replug_station(cyd);
+	}
+	TEST("it ends when the operator takes the address away")
+	{
+		CHECK(does_on(cyd, "vport set nic4 --forget 10.77.0.53"));
+		firsts[53] = NULL;
+		CHECK(!learns_briefly(cyd, 53));
+		live(CONFLICT_MS);
+		CHECK(runs("vport set eve --allow-ip -10.77.0.25"));
+	}
+}
+
+/* Bob has the service address 54. */
+static void test_failover(void)
+{
+	static const char *const differences[][2] = {
+		{"+app=shop", "+app=lb"}, {"+tenant=other", "-tenant"}, {"+is=eve", "+is=bob"}};
+
+	TEST("`status` fails while no VM could take a service address over")
+	{
+		CHECK(applies_rules("") && learns(bob, 54) && applies_rules(SERVICE_RULES));
+		CHECK(runs("vport set eve --tag +is=bob"));
+		CHECK(status_says(false, "bob has 10.77.0.54 beside*bob --allow-ip +10.77.0.54"));
+		CHECK(!learns_briefly(eve, 54));
+		CHECK(runs("vport set bob eve --tag +app=lb"));
+		CHECK(status_lacks("beside another"));
+	}
+	TEST("a VM of another application or owner, or with other rights, is no standby")
+	{
+		for (size_t i = 0; i < ARRAY_SIZE(differences); i++) {
+			_cleanup_free_ char *differ =
+				host_text("vport set eve --tag %s", differences[i][0]);
+			_cleanup_free_ char *equal =
+				host_text("vport set eve --tag %s", differences[i][1]);
+
+			CHECK(runs(differ) && !learns_briefly(eve, 54));
+			CHECK(status_says(false, "bob has 10.77.0.54 beside") && runs(equal));
+		}
+	}
+	TEST("nor is one whose own address a rule treats differently, or one in quarantine")
+	{
+		CHECK(applies_rules(SERVICE_RULES "allow from 10.77.0.7 service tcp 3\n"));
+		CHECK(!learns_briefly(eve, 54));
+		CHECK(runs("quarantine eve") && applies_rules(SERVICE_RULES));
+		CHECK(!learns_briefly(eve, 54) && runs("unquarantine eve"));
+	}
+	TEST("the address fails over to an equal VM on another host, and back")
+	{
+		CHECK(learns(eve, 54) && !answers_for(bob, 54));
+		CHECK(learns(bob, 54) && !answers_for(eve, 54) && !learns_briefly(cyd, 54));
+	}
+	TEST("...also if the master's vport is gone by then, but never to a stranger")
+	{
+		CHECK(runs("vport del nic3"));
+		firsts[54] = NULL;
+		live(FAILOVER_MS);
+		CHECK(!learns_briefly(cyd, 54) && learns(eve, 54) && restores(bob, "--vm bob"));
+	}
+	TEST("a grant to both lets it fail over between any two VMs")
+	{
+		CHECK(runs("vport set eve cyd --allow-ip +10.77.0.54") && status_lacks("beside"));
+		CHECK(learns(cyd, 54) && !answers_for(eve, 54));
+	}
+}
+
+/* ---- MACs ------------------------------------------------------------------------------------ */
+
+/* Whether the guest may announce its address from the one MAC, and name the other. */
+static bool announces_as(const struct nic *nic, const uint8_t source[6], const uint8_t named[6])
+{
+	bool passes = true;
+
+	for (int base = 0; base <= FIRST_IP6; base += FIRST_IP6) {
+		struct side side = using(nic, base + number_of_nic(nic));
+		struct frame frame;
+
+		memcpy(side.mac, named, sizeof(side.mac));
+		frame = reply(side, everyone, is_ip6(base));
+		memcpy(frame.bytes + 6, source, sizeof(side.mac));
+		passes &= crosses(nic, false, &frame);
+	}
+	return passes;
+}
+
+static bool is_reachable_at(const struct nic *nic, const uint8_t mac[6])
+{
+	struct frame frame = syn(judge(1), using(nic, number_of_nic(nic)), false, 80);
+
+	memcpy(frame.bytes, mac, 6);
+	return crosses(nic, true, &frame);
+}
+
+static void test_macs(void)
+{
+	const struct side first = using(ada, 1);
+	static const uint8_t router[6] = {0, 0, 0x5e, 0, 1, 7};
+	static const uint8_t cluster[6] = {2, 0xbf, 10, 77, 0, 5}, member[6] = {2, 1, 10, 77, 0, 5};
+
+	TEST("a NIC may use the MAC of another NIC of its VM, as in a bond, and no stranger may")
+	{
+		CHECK(announces_as(ada2, first.mac, first.mac) && is_reachable_at(ada2, first.mac));
+		CHECK(!announces_as(bob, first.mac, first.mac) && !is_reachable_at(bob, first.mac));
+		CHECK(!announces_as(bob, using(bob, 1).mac, first.mac));
+	}
+	TEST("...but neither its virtual MAC, nor that of a quarantined NIC")
+	{
+		CHECK(runs("vport set nic1 --mac +00:00:5e:00:01:07"));
+		CHECK(announces_as(ada, router, router) && !announces_as(ada2, router, router));
+		CHECK(runs("quarantine nic1 --nic") && !announces_as(ada2, first.mac, first.mac));
+		CHECK(runs("unquarantine nic1 --nic"));
+	}
+	TEST("the members of NLB share their cluster's MAC, and send from its masked form")
+	{
+		CHECK(!announces_as(bob, member, cluster) && !is_reachable_at(bob, cluster));
+		CHECK(runs("vport set nic1 --mac +02:bf:0a:4d:00:05"));
+		CHECK(runs("vport set nic3 --mac +02:bf:0a:4d:00:05"));
+		CHECK(announces_as(bob, member, cluster) && is_reachable_at(bob, cluster));
+		CHECK(receives(bob,
+			       reply((struct side){{2, 0xbf, 10, 77, 0, 5}, {10, 77, 0, 1}, {}},
+				     everyone, false)));
+		CHECK(!announces_as(cyd, member, cluster));
+	}
+	TEST("a VM's own MAC of that form is not shared")
+	{
+		CHECK(!runs("vport add other --mac 02:bf:0a:4d:00:05"));
+		CHECK(runs("vport add other --mac 02:bf:0a:4d:00:06"));
+		CHECK(!runs("vport set nic3 --mac +02:bf:0a:4d:00:06") && runs("vport del other"));
+	}
+}
+
 static void test_block(void)
 {
 	TEST("`block` names the vports of all hosts that ignore it, since they only monitor")
@@ -556,7 +773,7 @@ static void test_evasion(void)
 		CHECK(!takes(cyd, 101));
 		live(CONFLICT_MS);
 		CHECK(shows("status", "VM cyd is refused 10.77.0.101*evade a denial*"
-				      "dfwctl vport set nic4 --ip +10.77.0.101"));
+				      "dfwctl vport set cyd --allow-ip +10.77.0.101"));
 		firsts[101] = NULL;
 	}
 	TEST("...not even after a long silence")
@@ -589,6 +806,7 @@ int main(void)
 		add_guests();
 		check_owners();
 	}
+	test_macs();
 	test_refusals();
 	test_evasion();
 	test_leases();
@@ -601,6 +819,8 @@ int main(void)
 	test_quarantined_nic("...also without guard-address", "guard-address off");
 	test_quarantined_nic("...and with `transparent on`", "guard-address off\ntransparent on");
 	test_later_rules();
+	test_restores();
+	test_failover();
 	test_block();
 	return cluster_end();
 }

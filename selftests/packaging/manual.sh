@@ -43,7 +43,7 @@ readme "See it work"
 
 must "clients that try forbidden connections" operating_network
 given "a blocklist" 'echo "192.0.2.0/24 ; SBL1" >drop.txt'
-for name in how-to/{troubleshoot,change-policy,test-policy}; do
+for name in how-to/{troubleshoot,addresses,change-policy,test-policy}; do
     page "$name"
 done
 given "a group for a country" 'dfwctl policy show >active.dfw

@@ -88,6 +88,7 @@ static void add_default_fields(json_t *vport)
 	json_object_set_new(vport, "networks", json_array());
 	json_object_set_new(vport, "mode", json_string(""));
 	json_object_set_new(vport, "learning", json_string(""));
+	json_object_set_new(vport, "allowed_ips", json_array());
 	json_object_set_new(vport, "type", json_string(""));
 	json_object_set_new(vport, "vm", json_string(""));
 	json_object_set_new(vport, "vm_id", json_string(""));

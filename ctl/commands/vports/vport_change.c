@@ -297,7 +297,8 @@ static void note_end_of_learning(struct arena *arena, const struct vport_info *v
 {
 	fprintf(stderr,
 		"note: %s was given %s, and learns no other address unless its profile has "
-		"learn-addresses on; `--learn` undoes that\n",
+		"learn-addresses on; `--learn` undoes that, and `--allow-ip` grants an address "
+		"without it\n",
 		vport->name, strings_joined(arena, &vport->status.settings.ips, ", "));
 }
 
@@ -850,14 +851,16 @@ const struct command vport_set_command = {
 	.argument = VPORTS_ARGUMENT,
 	OPTIONS(vport_set_options),
 	.details =
-		"Only the given options change. --mac, --ip, --shared-ip, --vlan and --tag replace "
+		"Only the given options change. Lists such as --mac, --ip and --tag replace "
 		"all values, unless + adds one or - removes one:\n"
 		"  dfwctl vport set web1 --ip +10.0.0.7 --tag +env=prod --tag -beta\n"
-		"Tags, profile, mode and learning belong to the whole VM, unless you name one NIC, "
+		"Tags, profile, mode, learning and --allow-ip belong to the whole VM, unless you "
+		"name one NIC, "
 		"and can be set for several VMs at once. They override a platform's settings, see "
 		"`vm show`. Only an operator host can change the VMs of other hosts.\n"
 		"The first --ip ends learning, and replaces the learned addresses; with + it pins "
-		"them. Do not pin a VM whose addresses change.",
+		"them. Do not pin a VM whose addresses change: --allow-ip grants one, and learning "
+		"goes on.",
 	.operation = "vport-set",
 	.run = run_vport_set,
 };

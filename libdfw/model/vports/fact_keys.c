@@ -84,6 +84,7 @@ struct vm_record vm_record_of_facts(struct arena *arena, const struct facts *fac
 				    const char *nic_key)
 {
 	struct vm_record record = {.vm = read_layer(arena, facts, FACT_VM, false),
+				   .held = facts_below(arena, facts, FACT_HELD),
 				   .described_by = facts_value(facts, FACT_DESCRIBED_BY)};
 
 	/* Two hosts may have raised the version at once. The higher one counts. */

@@ -16,6 +16,7 @@
 #define FACT_NIC	  "nic/"	 /* + a NIC, '/' and a setting of that NIC alone */
 #define FACT_BOUND_ID	  "id/"		 /* + a VM's id; the value is the VM's name */
 #define FACT_BOUND_NIC	  "has/"	 /* + a NIC; the value is its id within the VM */
+#define FACT_HELD	  "held/"	 /* + a key of `held` in struct vm_record */
 #define FACT_VERSION	  "version"	 /* "VERSION SINCE" of struct vm_record */
 #define FACT_DESCRIBED_BY "described-by" /* as in struct vm_record */
 #define FACT_MACHINE	  "machine"	 /* the name of a machine outside */

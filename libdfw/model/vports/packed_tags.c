@@ -298,17 +298,23 @@ int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *bef
 	return 0;
 }
 
+static bool entry_fits_with(const struct vport_spec *spec, size_t nr_learned)
+{
+	const size_t nr_beyond = MAX(nr_learned, (size_t)LEARNED_KEPT) - LEARNED_KEPT;
+	_cleanup_json_ json_t *tags = tags_with_built_in(spec);
+	uint8_t packed[TAGS_PACKED_MAX];
+	const int r = tags_pack(tags, packed);
+
+	return r >= 0 &&
+	       entry_fits(untagged_entry_bytes(spec) + LEARNED_BYTES * nr_beyond, (size_t)r);
+}
+
+bool spec_entry_fits(const struct vport_spec *spec)
+{
+	return entry_fits_with(spec, spec->nr_learned);
+}
+
 bool spec_entry_takes_address(const struct vport_spec *spec)
 {
-	_cleanup_json_ json_t *tags = NULL;
-	uint8_t packed[TAGS_PACKED_MAX];
-	size_t bytes;
-	int r;
-
-	if (spec->nr_learned < LEARNED_KEPT)
-		return true;
-	bytes = untagged_entry_bytes(spec) + LEARNED_BYTES * (spec->nr_learned + 1 - LEARNED_KEPT);
-	tags = tags_with_built_in(spec);
-	r = tags_pack(tags, packed);
-	return r >= 0 && entry_fits(bytes, (size_t)r);
+	return spec->nr_learned < LEARNED_KEPT || entry_fits_with(spec, spec->nr_learned + 1);
 }

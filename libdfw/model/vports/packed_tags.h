@@ -33,5 +33,7 @@ struct vport_spec;
 int spec_check_entry(const struct vport_spec *spec, const struct vport_spec *before);
 /* Whether the entry has space for one more learned address. */
 bool spec_entry_takes_address(const struct vport_spec *spec);
+/* Whether it has space for the vport as it is, with its record and all learned addresses. */
+bool spec_entry_fits(const struct vport_spec *spec);
 
 #endif

@@ -2,6 +2,7 @@
 /* Keeps the settings of a VM's two owners apart, and derives a vport from them. */
 #include <time.h>
 
+#include "common/base/addr.h"
 #include "common/base/log.h"
 #include "common/base/word_list.h"
 #include "libdfw/model/errors.h"
@@ -10,7 +11,7 @@
 #include "policy/followed.h"
 #include "policy/machine_tags.h"
 
-#define NEVER_PLATFORMS "mode share learning"
+#define NEVER_PLATFORMS "mode share learning allowed_ips"
 #define ADDRESS_LISTS	"macs ips shared_ips"
 
 RECORD_DEFINE(vm_origin, VM_ORIGIN_FIELDS);
@@ -201,7 +202,25 @@ static bool has_same_settings(const struct string_map *a, const struct string_ma
 bool vm_record_has_layers_of(const struct vm_record *record, const struct vm_record *other)
 {
 	return has_same_settings(&record->vm, &other->vm) &&
-	       has_same_settings(&record->nic, &other->nic);
+	       has_same_settings(&record->nic, &other->nic) &&
+	       has_same_settings(&record->held, &other->held);
+}
+
+const char *vm_held_key(struct arena *arena, const struct vport_spec *spec,
+			const struct dfw_addr *address)
+{
+	const char *key = addr_format(address, arena_alloc(arena, ADDR_TEXT_LEN));
+
+	for (size_t i = 0; i < spec->nr_networks; i++)
+		key = arena_printf(arena, "%s@%s", key, spec->networks[i].name);
+	return key;
+}
+
+int vm_held_address(const char *key, struct dfw_addr *address)
+{
+	_cleanup_free_ char *text = must_have(strndup(key, strcspn(key, "@")));
+
+	return addr_parse(text, address);
 }
 
 bool spec_has_record_of(const struct vport_spec *spec, const struct vport_spec *other)
@@ -302,6 +321,7 @@ void vm_record_join(struct arena *arena, struct vm_record *record, const struct 
 	record->since = vm->since;
 	record->described_by = vm->described_by;
 	record->vm = copy_of_map(arena, &vm->vm);
+	record->held = copy_of_map(arena, &vm->held);
 	list_for_each (setting, &record->vm)
 		if (streq(string_map_get(&record->nic, setting->key), setting->value))
 			settings_put(arena, &record->nic, setting->key, NULL);
@@ -345,6 +365,34 @@ static bool repeats_platforms(const struct vm_record *record, const struct strin
 	       streq(vm_record_beneath(record, setting->key), setting->value);
 }
 
+/* Returns a list of addresses, or a change of one, as a vport spells it. */
+static const char *spell_addresses(struct arena *arena, const char *list)
+{
+	const struct string_list items = list_items(arena, list);
+	char text[PREFIX_TEXT_LEN];
+	struct dfw_addr address;
+	uint32_t bits;
+
+	list_for_each (item, &items) {
+		const int sign = list_is_change(*item) ? 1 : 0;
+
+		if (prefix_parse(*item + sign, &address, &bits) == 0)
+			*item = arena_printf(arena, "%.*s%s", sign, *item,
+					     prefix_format(&address, bits, text));
+	}
+	return strings_joined(arena, &items, ",");
+}
+
+/* The record has whole lists, so that all NICs derive the same. */
+static const char *value_after(struct arena *arena, const struct vm_record *record,
+			       const struct string_entry *given)
+{
+	if (!streq(given->key, "allowed_ips"))
+		return given->value;
+	return list_changed(arena, vm_record_get(record, given->key),
+			    spell_addresses(arena, given->value));
+}
+
 struct string_map vm_record_changes(struct arena *arena, const struct vm_record *record,
 				    const json_t *request)
 {
@@ -367,7 +415,8 @@ struct string_map vm_record_changes(struct arena *arena, const struct vm_record 
 				add_change(arena, &changes, setting->key, NULL);
 	list_for_each (setting, &given)
 		if (setting_is_vms(setting->key) && !repeats_platforms(record, setting))
-			add_change(arena, &changes, setting->key, setting->value);
+			add_change(arena, &changes, setting->key,
+				   value_after(arena, record, setting));
 	json_object_foreach (json_object_get(request, "tag_changes"), key, value) {
 		const char *setting = arena_printf(arena, SETTING_TAG "%s", key);
 		const char *text = json_string_value(value);

@@ -34,7 +34,8 @@
 RECORD_DECLARE(vm_origin, VM_ORIGIN_FIELDS);
 
 #define VM_RECORD_FIELDS(F)                                                                       \
-	F(u32, version, TENANT, "grows with each change by an operator; 0: there was none",       \
+	F(u32, version, TENANT,                                                                   \
+	  "grows with each change by an operator, or of `held`; 0: there was none",               \
 	  .omit_empty = true)                                                                     \
 	F(u32, since, VIEWER, "its first version, which tells VMs with one id apart",             \
 	  .omit_empty = true)                                                                     \
@@ -44,6 +45,8 @@ RECORD_DECLARE(vm_origin, VM_ORIGIN_FIELDS);
 	F(string_map, nic, VIEWER, "what an operator has set for this NIC", .omit_empty = true)   \
 	F(string_map, platform, VIEWER, "the platform's values that these override",              \
 	  .omit_empty = true)                                                                     \
+	F(string_map, held, VIEWER,                                                               \
+	  "the privileged addresses that the VM may take again, and why", .omit_empty = true)     \
 	F(optional_vm_origin, origin, VIEWER,                                                     \
 	  "the machine outside that the VM is, while it moves in", .omit_empty = true)            \
 	F(boolean, converted, VIEWER, "a follower has taken the vport over, but not written yet", \
@@ -73,6 +76,13 @@ const char *vm_record_beneath(const struct vm_record *record, const char *key);
 /* Returns the settings that are in force. */
 struct string_map vm_record_in_force(struct arena *arena, const struct vm_record *record,
 				     bool is_followed);
+
+/* Returns the key under which `held` has an address of the vport: "ADDRESS", or "ADDRESS@NETWORK",
+ * since a right in one network is none in another. */
+const char *vm_held_key(struct arena *arena, const struct vport_spec *spec,
+			const struct dfw_addr *address);
+/* Reads the address of such a key. Returns 0 or -EINVAL. */
+[[nodiscard]] int vm_held_address(const char *key, struct dfw_addr *address);
 
 /* A setting that a follower and an operator have both given, and differently. */
 struct vm_override {

@@ -83,7 +83,9 @@
 	ROW(F, TEXT, mode, mode, TENANT, 12, NULL, "--mode", "MODE", MODE, false,                 \
 	    "monitor: record drops, but drop nothing; enforce; '': as the profile says")          \
 	ROW(F, TEXT, learning, learning, TENANT, 19, NULL, "--learning", "STATE", NOTHING, false, \
-	    "on: as --learn; off: as --pin; '': use the addresses that the platform gives")
+	    "on: as --learn; off: as --pin; '': use the addresses that the platform gives")       \
+	ROW(F, LIST, address, allowed_ips, TENANT, 60, "may take", "--allow-ip", "ADDR", NOTHING, \
+	    false, "an IP address that the VM may take, although it gives rights; '' for none")
 
 /* The VM to which a vport belongs. */
 #define VM_NAMES(ROW, F)                                                                        \
@@ -290,7 +292,10 @@ bool specs_meet(const struct vport_spec *a, const struct vport_spec *b);
 bool spec_has(const struct vport_spec *spec, const struct dfw_addr *addr);
 /* Is the address shared, offered, or in one of the vport's prefixes? */
 bool spec_has_within(const struct vport_spec *spec, const struct dfw_addr *addr);
-/* Writes the addresses that are offered to the VM, see FOLLOW_OFFER_TAG. Returns their number. */
+/* Whether the address is one of `allowed_ips`. */
+bool spec_is_allowed(const struct vport_spec *spec, const struct dfw_addr *addr);
+/* Writes the addresses that an operator allows or a platform offers to the VM, see
+ * FOLLOW_OFFER_TAG. Returns their number. */
 size_t spec_offers(const struct vport_spec *spec, struct dfw_addr offers[DFW_VPORT_ADDRESSES]);
 /* Whether the address is one of them. */
 bool spec_is_offered(const struct vport_spec *spec, const struct dfw_addr *addr);

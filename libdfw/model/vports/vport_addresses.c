@@ -61,12 +61,22 @@ static size_t read_origins_addresses(const struct vport_spec *spec,
 	return nr;
 }
 
+bool spec_is_allowed(const struct vport_spec *spec, const struct dfw_addr *addr)
+{
+	for (size_t i = 0; i < spec->nr_allowed_ips; i++)
+		if (memcmp(&spec->allowed_ips[i].address, addr, sizeof(*addr)) == 0)
+			return true;
+	return false;
+}
+
 size_t spec_offers(const struct vport_spec *spec, struct dfw_addr offers[DFW_VPORT_ADDRESSES])
 {
 	const char *tag = tags_get(spec->tags, spec->nr_tags, FOLLOW_OFFER_TAG);
 	char text[SPEC_TAG_BYTES], *rest = text;
 	size_t nr = read_origins_addresses(spec, offers);
 
+	for (size_t i = 0; i < spec->nr_allowed_ips && nr < DFW_VPORT_ADDRESSES; i++)
+		offers[nr++] = spec->allowed_ips[i].address;
 	if (!tag || !spec_follower(spec))
 		return nr;
 	snprintf(text, sizeof(text), "%s", tag);
@@ -119,6 +129,11 @@ static void add_prefix(struct vport_spec *spec, const struct vport_address *addr
 	};
 }
 
+static bool spec_shares_mac(const struct vport_spec *spec, size_t index)
+{
+	return mac_shared_beside(spec->macs[index].bytes, spec->macs[0].bytes);
+}
+
 bool spec_takes_link_local(const struct vport_spec *spec)
 {
 	bool v6 = false;
@@ -161,7 +176,7 @@ void spec_derive_addresses(struct vport_spec *spec)
 	for (size_t i = 0; i < spec->nr_macs && spec_takes_link_local(spec); i++) {
 		const struct dfw_addr derived = addr_of_mac(spec->macs[i].bytes);
 
-		if (!mac_shared(spec->macs[i].bytes))
+		if (!spec_shares_mac(spec, i))
 			add_spec_address(spec, &derived);
 	}
 	for (size_t i = 0; i < spec->nr_learned;) {
@@ -286,7 +301,7 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 	for (size_t i = 0; i < spec->nr_macs; i++)
 		for (size_t k = 0; k < other->nr_macs; k++)
 			if (memcmp(&spec->macs[i], &other->macs[k], sizeof(spec->macs[i])) == 0 &&
-			    !mac_shared(spec->macs[i].bytes))
+			    !(spec_shares_mac(spec, i) && spec_shares_mac(other, k)))
 				return taken("mac %s belongs to vport %s already",
 					     mac_format(spec->macs[i].bytes, text), other->name);
 	if (!specs_meet(spec, other))

@@ -472,6 +472,18 @@ static bool has_own_mac(const struct vport_spec *spec)
 	return false;
 }
 
+static int check_allowed_ips(const struct vport_spec *spec)
+{
+	if (spec->nr_allowed_ips && spec_is_host(spec))
+		return fail_invalid("allowed_ips: a host's vport follows its devices' addresses");
+	for (size_t i = 0; i < spec->nr_allowed_ips; i++)
+		if (spec->allowed_ips[i].bits)
+			return fail_invalid(
+				"allowed_ips: only single addresses can be allowed; give "
+				"a prefix by --shared-ip");
+	return 0;
+}
+
 /* Checks the VLANs of the vport's networks, and derives its address spaces. If it enters a new
  * address space, its learned addresses are forgotten. */
 static int take_networks(struct vport_spec *spec)
@@ -523,6 +535,8 @@ int spec_read(struct vport_spec *spec, const json_t *json)
 			"macs: a cluster's multicast MAC needs the VM's own MAC beside it");
 	if (r == 0 && spec->nr_ips + spec->nr_shared_ips > DFW_VPORT_ADDRESSES)
 		r = fail_invalid("ips: a vport has at most %d addresses", DFW_VPORT_ADDRESSES);
+	if (r == 0)
+		r = check_allowed_ips(spec);
 	if (r == 0)
 		r = take_networks(spec);
 	if (r == 0)

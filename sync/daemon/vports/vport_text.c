@@ -352,7 +352,8 @@ static int get_record(const uint8_t *packed, size_t nr, struct arena *arena,
 		return -EBADMSG;
 	record = status->record;
 	if (!are_printable(&record->vm) || !are_printable(&record->nic) ||
-	    !are_printable(&record->platform) || has_control(string_or(record->described_by, "")))
+	    !are_printable(&record->platform) || !are_printable(&record->held) ||
+	    has_control(string_or(record->described_by, "")))
 		return -EBADMSG;
 	list_for_each (tag, tags)
 		if (!streq(tag->key, "dfw-kept") && !streq(tag->key, "dfw-defaults"))

@@ -29,6 +29,7 @@ options:
     description: C(on) learns its addresses, and C(off) pins those that it has learned.
     choices: ["on", "off"]
     type: str
+  allowed_ips: {description: Privileged addresses that it may take., type: list, elements: str}
   force: {description: "The checks to waive, as a refusal names them.", type: list, elements: str}
 """
 
@@ -42,7 +43,8 @@ EXAMPLES = """
 TEXT = dict(type="str")
 SETTINGS = dict(tags=dict(type="dict"), profile=TEXT,
                 mode=dict(TEXT, choices=["monitor", "enforce"]),
-                learning=dict(TEXT, choices=["on", "off"]))
+                learning=dict(TEXT, choices=["on", "off"]),
+                allowed_ips=dict(type="list", elements="str"))
 
 
 def main():

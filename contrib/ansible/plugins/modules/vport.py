@@ -36,6 +36,7 @@ options:
   share: {description: Its share group., type: str}
   mode: {description: Overrules the profile., choices: [monitor, enforce], type: str}
   learning: {description: Whether it learns its addresses., choices: ["on", "off"], type: str}
+  allowed_ips: {description: Privileged addresses that it may take., type: list, elements: str}
   vm: {description: "The VM that has this NIC, if it has several.", type: str}
   vm_id: {description: The id of that VM on its platform., type: str}
   force: {description: "The checks to waive, as a refusal names them.", type: list, elements: str}
@@ -54,7 +55,7 @@ TEXT, TEXTS = dict(type="str"), dict(type="list", elements="str")
 FIELDS = dict(name=dict(TEXT, required=True), dev=TEXT, macs=TEXTS, ips=TEXTS, shared_ips=TEXTS,
               vlans=dict(TEXTS, elements="raw"), networks=TEXTS, tags=dict(type="dict"),
               profile=TEXT, share=TEXT, mode=dict(TEXT, choices=["monitor", "enforce"]),
-              learning=dict(TEXT, choices=["on", "off"]), vm=TEXT, vm_id=TEXT)
+              learning=dict(TEXT, choices=["on", "off"]), allowed_ips=TEXTS, vm=TEXT, vm_id=TEXT)
 
 
 def platforms_vm(present, wanted):
