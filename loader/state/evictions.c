@@ -23,6 +23,7 @@ static struct evictions {
 	uint64_t count;
 	uint64_t evicted_ns; /* when the count was last seen to rise; 0: never */
 	uint64_t answer_lost_ns;
+	uint32_t max_half_open; /* the limit at that time */
 } evictions[DFW_MAX_VPORTS];
 
 /* Reads the vport's state. Returns whether it has evicted flows recently. */
@@ -83,8 +84,10 @@ static void look_for_lost_answer(void *part, const struct event_view *view)
 	if (!vport || kind == DFW_KIND_NONE || view->event->would_drop)
 		return;
 	if (sample_evictions(vport, &state) &&
-	    state.queues[kind].hand >= dfw_queue_limit(state.queues[kind].size))
+	    state.queues[kind].hand >= dfw_queue_limit(state.queues[kind].size)) {
 		evictions[vport->slot].answer_lost_ns = monotonic_ns();
+		evictions[vport->slot].max_half_open = vport->config.profile.max_half_open;
+	}
 }
 
 static void sample_some_vports(void *part)
@@ -105,6 +108,9 @@ static void forget_evictions(void *part, uint32_t slot)
 
 uint64_t evictions_answer_lost_ns(const struct vport *vport)
 {
+	/* A higher limit is the remedy, and so ends the error in `status`. */
+	if (vport->config.profile.max_half_open > evictions[vport->slot].max_half_open)
+		return 0;
 	return evictions[vport->slot].answer_lost_ns;
 }
 

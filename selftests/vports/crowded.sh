@@ -7,7 +7,7 @@ need_root
 space_add "$HOST"
 LOAD=(/usr/bin/python3 "$HERE/support/guest_load.py" "$HOST" 1)
 
-limit() { apply <<<"profile default { max-flows $1; max-half-open 64; syn-challenge off }
+limit() { apply <<<"profile default { max-flows $1; max-half-open ${2:-64}; syn-challenge off }
 allow in service tcp 443
 allow out service udp 53
 default drop"; }
@@ -68,7 +68,9 @@ raises_under_traffic() {
 it "the limit rises to a million, and flows that come and go lose no packet" raises_under_traffic
 it "the old connections go on" loses 0 talk 200 100
 it "exactly they are counted" says '^ *flows +200 of at most 1000000' vport show vm1
-it "status is green again" saying ctl status
+it "status still fails for the lost answers" is_blamed
+is_green() { limit 1000000 128 && saying ctl status; }
+it "...and is green once that limit is higher too" is_green
 it "more connections open than the first table could hold" loses 0 connect 1000 5000
 restarts() {
     dfwd_end KILL && dfwd_start && [[ $(flows --vport vm1 --port 2024 --proto tcp) == 1 ]]
