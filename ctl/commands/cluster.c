@@ -182,10 +182,11 @@ static enum exit_status print_leave(const struct invocation *call, const json_t 
 const struct command cluster_status_command = {
 	.name = "cluster status",
 	.help = "the hosts of the cluster and its policy",
-	.details =
-		"LAG counts the generations that a host is behind. A fork arises if two hosts "
-		"write the same part of the policy during a network partition. The later takeover "
-		"wins, or else the higher generation, and the loser stays in `policy history`.",
+	.details = "LAG counts the generations that a host is behind. A fork arises if two hosts "
+		   "change the same rule during a network partition. Denials stay; otherwise the "
+		   "later "
+		   "takeover wins, or else the higher generation. The loser stays in `policy "
+		   "history`.",
 	.operation = "cluster-status",
 	.print = print_cluster_stub,
 };

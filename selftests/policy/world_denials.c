@@ -4,8 +4,7 @@
  * random, while its hosts are cut off, restarted, restored, revoked and replaced. A plain model
  * notes who has denied what, and which hosts must know of it. After each step:
  *
- *   - Whatever the model denies is dropped on each of these hosts. The only excuse is a fork of the
- *     denial's own part of the policy, which `status` must report.
+ *   - Whatever the model denies is dropped on each of these hosts. A fork is no excuse.
  *   - A quarantine closes its VM and any new NIC of it, and an ended one does not return.
  *   - No packet passes that the assertion describes, if `policy test` says that it holds.
  *
@@ -242,12 +241,8 @@ static bool reports(int h, const char *problem)
 
 static void check_denial(const struct denial *denial, int h)
 {
-	const enum part part = kinds[denial->kind].part;
-
-	if (!(denial->hosts & BIT(h)) || !is_lifted_on(denial, h))
-		return;
-	expect(part != NO_PART && is_disputed[part] && reports(h, "fork"),
-	       "%s %d does not hold on h%d", kinds[denial->kind].name, denial->slot, h);
+	expect(!(denial->hosts & BIT(h)) || !is_lifted_on(denial, h), "%s %d does not hold on h%d",
+	       kinds[denial->kind].name, denial->slot, h);
 }
 
 static void check_test_vm(int vm, int h)
@@ -415,7 +410,7 @@ static bool submits(int h, const char *command, const char *policy)
 	return writes(POLICY_FILE, policy) && runs(h, "policy %s " POLICY_FILE, command);
 }
 
-/* Notes a write of a part. It ends a dispute, and the loser's denials that it has not repeated. */
+/* Notes a write of a part. It ends a dispute. */
 static void note_write(enum part part, int h)
 {
 	if (part == NO_PART)
@@ -425,9 +420,6 @@ static void note_write(enum part part, int h)
 	if (!is_disputed[part])
 		return;
 	poll(NULL, 0, SPREAD_MS);
-	EACH_DENIAL(denial)
-	if (kinds[denial->kind].part == part && is_lifted_on(denial, h))
-		denial->hosts = 0;
 	is_disputed[part] = away >= 0;
 }
 

@@ -871,6 +871,13 @@ static void write_apart(enum part on_h0)
 	heal();
 }
 
+/* Returns a tier whose rule `name` opens the port of rule n, so it collides with the usual one. */
+static const char *rival_text(enum part part, unsigned int name, unsigned int n)
+{
+	return text("tier %s applied-to tag site {\n\tr%u: allow in service tcp %u\n}\n",
+		    tiers[part], name, port_of(part, n));
+}
+
 static void test_split_brain(void)
 {
 	TEST("after a split brain, each side's parts hold, and nothing is left to resolve")
@@ -893,7 +900,7 @@ static void test_split_brain(void)
 		split();
 		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
 		on(0);
-		CHECK(owner_applies(BOLT, tier_text(BOLT, 8)));
+		CHECK(owner_applies(BOLT, rival_text(BOLT, 2, 3)));
 		CHECK(owner_applies(ACME, tier_text(ACME, 4)));
 		CHECK(adds(ACME, ACME, text("%s for 60s", rule_text(ACME, 3))));
 		CHECK(does(text("rule add --confirm 1h %s", rule_text(INFRA, 3))));
@@ -902,7 +909,7 @@ static void test_split_brain(void)
 		heal();
 		CHECK(reaches(PEER, 3, port_of(ACME, 2)) && !reaches(PEER, 3, port_of(ACME, 3)));
 	}
-	TEST("a part that both sides have written is the takeover's, and status reports the fork")
+	TEST("a rule that both sides have written is the takeover's, and status reports the fork")
 	{
 		CHECK(all_open(1, 4, 4) && fails("status", 1, "fork"));
 	}
@@ -921,7 +928,7 @@ static void test_split_brain(void)
 	TEST("the active side's write of an earlier term does not lose in silence")
 	{
 		split();
-		CHECK(owner_applies(BOLT, tier_text(BOLT, 1)));
+		CHECK(owner_applies(BOLT, rival_text(BOLT, 1, 0)));
 		on(0);
 		CHECK(owner_applies(BOLT, tier_text(BOLT, 2)));
 		CHECK(does("cluster takeover") && does("cluster takeover"));
@@ -933,7 +940,7 @@ static void test_split_brain(void)
 		CHECK(owner_applies(BOLT, tier_text(BOLT, 4)));
 		CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
 	}
-	TEST("an operator's change of a delegated tier does not lose to the first edit in silence")
+	TEST("an operator's denial in a delegated tier holds beside the tenant's first edit")
 	{
 		CHECK(resets(site(1)));
 		split();
@@ -941,12 +948,25 @@ static void test_split_brain(void)
 		on(0);
 		CHECK(does("rule add --tier acme --first drop in service tcp 8010"));
 		heal();
-		CHECK(all_open(1, 3, 1) && fails("status", 1, "fork"));
-		CHECK(does("rule add --tier acme --first drop in service tcp 8010"));
 		CHECK(all_open(1, 2, 1) && soon_shows("-j cluster status", "{'forks':[]}"));
 		CHECK(enforces(site(2)) && all_open(2, 2, 1));
 	}
-	TEST("nor does it on either side if the tier is delegated on the other")
+	TEST("a tenant's rule that needs a group which the other side deleted closes no tier")
+	{
+		const char *with_group =
+			text("group acme-lan { 10.77.0.0/24 }\n%s", tier_text(ACME, 1));
+
+		CHECK(resets(site(1)) && owner_applies(ACME, with_group));
+		split();
+		CHECK(owner_applies(ACME, tier_text(ACME, 3)));
+		on(0);
+		CHECK(adds(ACME, ACME, "r2: allow in from acme-lan service tcp 8012"));
+		heal();
+		CHECK(all_open(1, 3, 1) && fails("status", 1, "fork*in the part acme"));
+		CHECK(owner_applies(ACME, tier_text(ACME, 1)));
+		CHECK(soon_shows("-j cluster status", "{'forks':[]}"));
+	}
+	TEST("a denial does not lose in silence if its tier is delegated on the other side")
 	{
 		for (int operator_on = 0; operator_on < 2; operator_on++) {
 			CHECK(does("token revoke ann") && resets(site(1)));

@@ -429,8 +429,12 @@ int nn_freemsg(void *data)
 	return 0;
 }
 
+size_t world_sent_bytes;
+
 static int send_to(const struct nn *nn, uint64_t key, const void *data, size_t bytes)
 {
+	if (nn->protocol != NN_REP && nn->protocol != NN_REQ && nn->protocol != NN_PUB)
+		world_sent_bytes += bytes;
 	world_trace(nn->protocol == NN_REP ? "replies" : "sends", data, bytes);
 	return nn->protocol == NN_REP ? reply((int)key, data, bytes)
 				      : transmit(nn, key, data, bytes);

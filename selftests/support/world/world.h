@@ -108,6 +108,8 @@ void vfs_end_process(void);
 /* Does the work of nanomsg's threads for this process. Returns the time of the next work. */
 int64_t nanomsg_work(void);
 void nanomsg_close_all(void);
+/* The bytes that hosts have sent to one another. */
+extern size_t world_sent_bytes;
 /* A test sets this for partitions. It gets the kernels' folders of two hosts. While it returns
  * true, their connections are broken, and no new one comes about. */
 extern bool (*world_parts)(const char *one, const char *other);

@@ -500,11 +500,16 @@ struct apply {
 
 static void apply_fail(struct apply *apply, int r)
 {
+	struct revisions *revisions = &apply->d->revisions;
+
 	if (apply->call) {
 		control_failed_errno(apply->call, r);
 	} else {
 		log_warning("cannot merge the policies of a fork: %s", failure_text(r));
-		apply->d->revisions.save_ms = apply->d->loop.now_ms + REMERGE_MS;
+		revisions->save_ms = apply->d->loop.now_ms + REMERGE_MS;
+		revisions->merge_refused = r == -EINVAL && !apply->merge.only_denials;
+		revisions->merge_due = revisions->merge_refused;
+		loop_wake(&apply->d->loop, apply->d->loop.now_ms);
 	}
 	apply->state = APPLY_ENDED;
 }
@@ -707,7 +712,10 @@ static void rank_parts(const struct apply *apply, struct arena *arena,
 	struct string_list source = {};
 
 	if (!apply->call) {
-		next->ranks = apply->merge.ranks;
+		record_copy(u64_map, arena, &next->ranks, &apply->merge.ranks);
+		list_for_each (part, &apply->merge.merged_parts)
+			if (!string_list_has(&apply->merge.collided_parts, *part))
+				*part_rank(arena, &next->ranks, *part) = rank;
 		return;
 	}
 	if (sync_manifest(apply->d->cluster.sync)->active.number)
@@ -812,6 +820,19 @@ static int merge_and_write(struct apply *apply)
 	return 0;
 }
 
+/* A write before the merge of a fork would overrule the lost side's changes. */
+static bool waits_for_merge(const struct apply *apply)
+{
+	const struct syncd *d = apply->d;
+
+	if (!apply->call || is_rollback(apply) || d->loop.now_ms >= apply->learn_ms)
+		return false;
+	for (const struct apply *other = d->generations.applies; other; other = other->next_apply)
+		if (!other->call && other->state != APPLY_ENDED)
+			return true;
+	return revisions_await_merge(d);
+}
+
 /* Tries to publish the checked policy. If that must wait, leaves it for a retry. */
 static void commit(struct apply *apply)
 {
@@ -820,7 +841,7 @@ static void commit(struct apply *apply)
 	int r;
 
 	apply->again_ms = d->loop.now_ms + AGAIN_MS;
-	if (still_learns(d, apply->learn_ms))
+	if (still_learns(d, apply->learn_ms) || waits_for_merge(apply))
 		return;
 	if (!election_permits_writing(d)) {
 		if (timed_out)

@@ -7,6 +7,7 @@
 #include "libdfw/model/state_file.h"
 #include "common/base/json.h"
 #include "common/base/log.h"
+#include "policy/edit/merge.h"
 #include "sync/daemon/daemon.h"
 #include "common/base/util.h"
 
@@ -327,45 +328,156 @@ static bool is_rank_of_new_fork(const struct ancestry *ancestry, uint64_t rank)
 	return false;
 }
 
-/* Takes each part of a lost policy that outranks the merged one (invariant P8 in
- * docs/dev/sync-design.md). */
-static void take_lost_parts(struct syncd *d, struct arena *arena,
-			    const struct policy_content *entry, struct fork_merge *merge)
+bool revisions_await_merge(const struct syncd *d)
 {
-	const struct policy_generation *lost = stored_generation(d, arena, &entry->generation);
-	struct policy_bundle *merged = &merge->update.bundle;
-	struct string_list differing, taken = {};
+	const struct string_list no_parts = {};
 
-	if (!lost) {
-		merge->update.author.cause = change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
-		return;
+	return (d->revisions.merge_due || d->revisions.save_ms != INT64_MAX) &&
+	       revisions_await_write(d, &no_parts);
+}
+
+/* Returns the number of the latest merge, or 0. It has seen all lost policies below that. */
+static uint32_t last_merge_number(const struct ancestry *ancestry)
+{
+	list_for_each (policy, &ancestry->policies) {
+		const enum change_kind kind =
+			change_cause_decode(policy->activation->policy.cause).kind;
+
+		if (!policy->orphaned && (kind == CHANGE_MERGE || kind == CHANGE_PARTIAL_MERGE))
+			return policy->number;
 	}
-	differing = bundle_changed_parts(arena, merged, &confirmed_policy(lost)->bundle);
-	list_for_each (write, &lost->ranks) {
+	return 0;
+}
+
+/* The last policy of a side that has lost. */
+struct lost_side {
+	const struct logged_policy *logged;
+	const struct policy_generation *policy;
+	const struct policy_generation *base; /* the last that the active side knows; or NULL */
+};
+
+static const struct policy_generation *find_base(struct syncd *d, struct arena *arena,
+						 const struct logged_policy *lost)
+{
+	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
+	const uint32_t last_merge = last_merge_number(ancestry);
+
+	for (size_t i = 0; lost && i < ancestry->policies.nr; i++) {
+		if (!lost->orphaned || lost->number < last_merge)
+			return stored_generation(d, arena, &lost->activation->policy.generation);
+		lost = ancestry_find(ancestry, &lost->activation->policy.previous);
+	}
+	return NULL;
+}
+
+/* Whether the lost side has changed the part, and that has been neither merged nor overruled. A
+ * second merge would not see the collisions that the first has settled. */
+static bool has_unmerged_changes(const struct syncd *d, const struct policy_generation *active,
+				 const struct lost_side *side, const char *part)
+{
+	const uint32_t number = side->logged->number;
+
+	if (number < last_merge_number(sync_ancestry(d->cluster.sync)) ||
+	    is_written_since(active, part, number))
+		return false;
+	if (!side->base)
+		return has_dispute(&d->revisions.disputes, part);
+	return bundle_part_version(&confirmed_policy(side->base)->bundle, part) !=
+	       bundle_part_version(&confirmed_policy(side->policy)->bundle, part);
+}
+
+static bool has_earlier_dispute(const struct syncd *d, const char *part)
+{
+	const uint32_t last_merge = last_merge_number(sync_ancestry(d->cluster.sync));
+
+	list_for_each (dispute, &d->revisions.disputes)
+		if (streq(dispute->part, part) && dispute->generation.value < last_merge)
+			return true;
+	return false;
+}
+
+/* Merges the lost side's changes of a part by statements. Returns whether all of them hold. */
+static bool merge_statements(struct syncd *d, struct arena *arena, const struct lost_side *side,
+			     const char *part, struct fork_merge *merge)
+{
+	constexpr size_t logged_max = 10;
+	const struct policy_bundle no_base = {.main = ""};
+	const struct merge_sides sides = {
+		.base = side->base ? &confirmed_policy(side->base)->bundle : &no_base,
+		.ours = &merge->update.bundle,
+		.theirs = &confirmed_policy(side->policy)->bundle,
+		.only_denials = merge->only_denials,
+	};
+	const struct merged_part merged = merge_part(arena, &sides, part);
+	const bool holds = !merged.collisions.nr && !merge->only_denials;
+
+	for (size_t i = 0; i < MIN(merged.collisions.nr, logged_max); i++)
+		log_warning("generation %u collides with the active policy in the part %s: %.200s",
+			    side->logged->number, part, merged.collisions.items[i]);
+	merge->update.bundle = merged.bundle;
+	policy_starts_add(arena, &merge->started, &confirmed_policy(side->policy)->started);
+	string_list_add(arena, &merge->merged_parts, part);
+	if (!holds || has_earlier_dispute(d, part))
+		string_list_add(arena, &merge->collided_parts, part);
+	return holds;
+}
+
+/* Takes each part that only the lost side has written, and merges those that both have (invariant
+ * P8 in docs/dev/sync-design.md). Returns whether all of its changes hold. */
+static bool take_lost_parts(struct syncd *d, struct arena *arena,
+			    const struct policy_generation *active, const struct lost_side *side,
+			    struct fork_merge *merge)
+{
+	const struct policy_content *entry = &side->logged->activation->policy;
+	const struct dated_policy *lost = confirmed_policy(side->policy);
+	struct policy_bundle *merged = &merge->update.bundle;
+	const struct string_list differing = bundle_changed_parts(arena, merged, &lost->bundle);
+	struct string_list taken = {};
+	bool all_hold = true;
+
+	list_for_each (write, &side->policy->ranks) {
 		/* A forged rank must not outrank future writes. */
 		const uint64_t rank =
 			MIN(write->value, write_rank(entry->term, entry->generation.number));
 		uint64_t *highest = part_rank(arena, &merge->ranks, write->key);
 		const struct part_write last = {write->key, *highest, merged};
 		const bool differs = string_list_has(&differing, write->key);
+		/* Taking the part would end a write whose loss no lost policy reports. */
+		const bool is_contested = differs && rank > *highest &&
+					  (merge->only_denials || is_concurrent(d, entry, &last));
+		const bool is_taken = rank > *highest && !is_contested;
 
-		/* The active side's write stays, since no lost policy would report its loss. */
-		if (differs && rank > *highest && is_concurrent(d, entry, &last)) {
-			merge->update.author.cause =
-				change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
+		if (differs && !is_taken && has_unmerged_changes(d, active, side, write->key)) {
+			if (!merge_statements(d, arena, side, write->key, merge))
+				all_hold = false;
 			continue;
 		}
-		if (differs &&
-		    is_rank_of_new_fork(sync_ancestry(d->cluster.sync), MIN(rank, *highest)))
-			merge->update.author.cause =
-				change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
-		if (rank > *highest)
+		if (is_contested || (differs && is_rank_of_new_fork(sync_ancestry(d->cluster.sync),
+								    MIN(rank, *highest))))
+			all_hold = false;
+		if (is_taken) {
 			*list_push(arena, &taken) = write->key;
-		*highest = MAX(rank, *highest);
+			*highest = rank;
+		}
 	}
-	*merged = bundle_take_parts(arena, merged, &confirmed_policy(lost)->bundle, &taken);
+	*merged = bundle_take_parts(arena, merged, &lost->bundle, &taken);
 	if (taken.nr)
-		policy_starts_add(arena, &merge->started, &confirmed_policy(lost)->started);
+		policy_starts_add(arena, &merge->started, &lost->started);
+	return all_hold;
+}
+
+static void merge_lost_side(struct syncd *d, struct arena *arena,
+			    const struct policy_generation *active,
+			    const struct logged_policy *logged, struct fork_merge *merge)
+{
+	const struct lost_side side = {
+		.logged = logged,
+		.policy = stored_generation(d, arena, &logged->activation->policy.generation),
+		.base = find_base(d, arena, logged),
+	};
+
+	if (!side.policy || !take_lost_parts(d, arena, active, &side, merge))
+		merge->update.author.cause = change_cause_of(arena, CHANGE_PARTIAL_MERGE, NULL);
 }
 
 struct fork_merge revisions_merge(struct syncd *d, struct arena *arena)
@@ -373,10 +485,12 @@ struct fork_merge revisions_merge(struct syncd *d, struct arena *arena)
 	const struct ancestry *ancestry = sync_ancestry(d->cluster.sync);
 	const struct policy_generation *active = NULL;
 	struct fork_merge merge = {.update.author.cause =
-					   change_cause_of(arena, CHANGE_MERGE, NULL)};
+					   change_cause_of(arena, CHANGE_MERGE, NULL),
+				   .only_denials = d->revisions.merge_refused};
 	struct digest superseded = {};
 	uint32_t newest = 0;
 
+	d->revisions.merge_refused = false;
 	list_for_each (policy, &ancestry->policies) {
 		if (!policy->number)
 			return merge;
@@ -396,11 +510,16 @@ struct fork_merge revisions_merge(struct syncd *d, struct arena *arena)
 		if (!policy->orphaned || policy->number <= d->revisions.merged)
 			continue;
 		if (!digest_equal(&entry->generation.object, &superseded))
-			take_lost_parts(d, arena, entry, &merge);
+			merge_lost_side(d, arena, active, policy, &merge);
 		superseded = entry->previous;
 	}
 	merge.update.parts = bundle_changed_parts(arena, &confirmed_policy(active)->bundle,
 						  &merge.update.bundle);
+	/* Even an unchanged part is written, to end its dispute. */
+	list_for_each (part, &merge.merged_parts)
+		if (!string_list_has(&merge.collided_parts, *part))
+			string_list_add(arena, &merge.update.parts, *part);
+	merge.update.closes_no_tier = merge.merged_parts.nr > 0;
 	if (!merge.update.parts.nr && !revisions_await_write(d, &merge.update.parts))
 		d->revisions.merged = newest;
 	return merge;

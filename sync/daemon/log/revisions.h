@@ -35,13 +35,18 @@ struct revisions {
 	struct decoded_object decoded[2];
 	uint32_t merged; /* lost policies up to this number have nothing more to merge */
 	bool merge_due;	 /* this host is the writer, and has fetched what it can of the history */
-	bool saving;	 /* dfwd has not answered yet */
+	bool merge_refused; /* dfwd has refused a merge, so the next takes only denials */
+	bool saving;	    /* dfwd has not answered yet */
 };
 
-/* The parts that the active policy takes from those that have lost a fork. */
+/* What the active policy takes from those that have lost a fork. */
 struct fork_merge {
 	struct policy_update update;
 	struct u64_map ranks, started; /* for the new generation */
+	/* The parts that were merged by statements, and those of them with a collision. The others
+	 * get the new generation's rank, which ends their dispute. */
+	struct string_list merged_parts, collided_parts;
+	bool only_denials;
 };
 
 /* Orders writes as the cluster log orders policies. */
@@ -52,6 +57,8 @@ static inline uint64_t write_rank(uint32_t term, uint32_t generation)
 
 /* Merges the last policy of each losing side into the active one. The update may have no parts. */
 struct fork_merge revisions_merge(struct syncd *d, struct arena *arena);
+/* Whether a policy has just lost a fork, and this host has yet to try its merge. */
+bool revisions_await_merge(const struct syncd *d);
 /* Returns the place of a part's rank, which is 0 if it is new. */
 uint64_t *part_rank(struct arena *arena, struct u64_map *ranks, const char *part);
 
