@@ -64,7 +64,9 @@ has_change() {
 it "the SIEM gets the changes that have waited for it, and no other line of dfwd" has_change
 # Like imjournal, this line has no blank between the tag and the message.
 without_blank() {
-    printf '<30>Jan  1 00:00:00 dfwd[1]:audit: unpadded' | nc -uUw 0 log &&
+    python3 -c 'import socket, sys
+socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), "log")' \
+        '<30>Jan  1 00:00:00 dfwd[1]:audit: unpadded' &&
         until_true 30 grep -q 'audit: unpadded' received || because "$(cat host received)"
 }
 it "also a change whose message begins without a blank" without_blank
