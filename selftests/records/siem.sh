@@ -40,6 +40,7 @@ begin() {
         echo 'module(load="imuxsock" SysSock.Name="'"$TMP"'/log")'
         sed "s,/etc/rsyslog.d,$TMP,; s/target=.siem.example./target=\"127.0.0.1\"/" \
             "$ROOT/contrib/rsyslog/00-dfw.conf"
+        echo 'input(type="imudp" address="127.0.0.1" port="5515")'
     } >host.conf
     rsyslog host && until_true 30 test -S log || because "$(cat host)" || return 1
     background export exec nsenter --net="/run/netns/$HOST" "$BUILD/dfw-export" -i "$ID" syslog \
@@ -62,11 +63,9 @@ has_change() {
         not grep -v 'audit: \|VERDICT=\|rsyslogd' received || because "$(cat host received)"
 }
 it "the SIEM gets the changes that have waited for it, and no other line of dfwd" has_change
-# Like imjournal, this line has no blank between the tag and the message.
+# As with imjournal, a message of RFC 5424 begins without a blank.
 without_blank() {
-    python3 -c 'import socket, sys
-socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(sys.argv[1].encode(), "log")' \
-        '<30>Jan  1 00:00:00 dfwd[1]:audit: unpadded' &&
+    in_host logger --rfc5424 --udp --server 127.0.0.1 --port 5515 --tag dfwd 'audit: unpadded' &&
         until_true 30 grep -q 'audit: unpadded' received || because "$(cat host received)"
 }
 it "also a change whose message begins without a blank" without_blank
