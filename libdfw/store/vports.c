@@ -428,7 +428,6 @@ struct vm_nics store_select_nics(struct db *db, struct arena *arena,
 
 		if (cursor.host)
 			nic.host = arena_strdup(arena, cursor.host);
-		nic.on_old_host = cursor.on_old_host;
 		nic.by_pattern = cursor.by_pattern;
 		*list_push(arena, &nics) = nic;
 	}
@@ -472,7 +471,6 @@ bool vport_cursor_next(struct vport_cursor *cursor)
 	cursor->liveness = liveness_of(entry);
 	cursor->is_trusted = !json_is_true(json_object_get(entry, "plain")) &&
 			     !json_is_true(json_object_get(entry, "revoked"));
-	cursor->on_old_host = json_is_true(json_object_get(entry, "old_host"));
 	cursor->by_pattern =
 		cursor->spec->pattern[0] || json_is_true(json_object_get(entry, "by_pattern"));
 	cursor->host = db_text(query, COLUMN_HOST);

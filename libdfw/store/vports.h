@@ -91,9 +91,8 @@ struct vport_cursor {
 	struct vport_spec *spec; /* the current vport; the caller may keep it by TAKE_PTR() */
 	const char *host;	 /* NULL: this host */
 	enum liveness liveness;
-	bool is_trusted;  /* it is this host's, or that of a host with the operator role */
-	bool on_old_host; /* its host runs release 0.8 */
-	bool by_pattern;  /* the configuration of its host has made it */
+	bool is_trusted; /* it is this host's, or that of a host with the operator role */
+	bool by_pattern; /* the configuration of its host has made it */
 };
 
 #define _cleanup_cursor_ _cleanup_(vport_cursor_close)

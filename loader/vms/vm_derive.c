@@ -191,8 +191,6 @@ static json_t *derive_entry(struct vport_editor *editor, json_t *entry, size_t n
 		return NULL;
 	one = begin_deriving(editor, &arena, spec);
 	note_if_suspect(&one, nr_records);
-	if (entry_has(entry, "old_host"))
-		return NULL;
 	origin = arrival_newer_origin(editor->instance->db, &arena, spec);
 	if (read_next_record(&one) && one.next.version != one.nic.record.version) {
 		if (derive_vetted(&one, &next) < 0)
@@ -231,41 +229,16 @@ void vm_derive_adopt(struct fact_writer *writer, const json_t *entry, const stru
 	_cleanup_arena_ struct arena arena = {};
 	const struct recorded_nic nic = recorded_nic_of(&arena, spec);
 	const struct vm_facts found = vm_facts_of(writer->db, &arena, &nic);
-	const bool plain = entry_has(entry, "plain"), is_old = entry_has(entry, "old_host");
+	const bool plain = entry_has(entry, "plain");
 
 	if (entry_has(entry, "revoked") || entry_has(entry, "ended") ||
 	    entry_has(entry, "by_pattern"))
 		return;
-	if (!is_old && !vm_facts_are_behind(&arena, &found, &nic))
+	if (!vm_facts_are_behind(&arena, &found, &nic))
 		return;
 	if (plain && is_also_elsewhere(writer->db, &arena, &nic, json_text(entry, "host")))
 		return;
-	vm_facts_write(writer, NULL, spec, is_old ? FROM_RELEASE_0_8 : FROM_VPORT, plain);
-}
-
-static void adopt_old_hosts(struct vport_editor *editor, const json_t *vports)
-{
-	_cleanup_transaction_ struct db_transaction transaction = {};
-	_cleanup_arena_ struct arena arena = {};
-	struct fact_writer writer = {};
-	json_t *entry;
-	size_t i;
-
-	json_array_foreach (vports, i, entry) {
-		_cleanup_spec_ struct vport_spec *spec = NULL;
-
-		if (!entry_has(entry, "old_host") || spec_from_json(entry, &spec) < 0 ||
-		    !spec->record)
-			continue;
-		if (!transaction.db) {
-			if (db_begin(editor->instance->db, DB_WRITE, &transaction) < 0)
-				return;
-			writer = vports_fact_writer(editor->vports, &arena);
-		}
-		vm_derive_adopt(&writer, entry, spec);
-	}
-	if (writer.nr_written && db_commit(&transaction) == 0)
-		editor->vports->news.has_facts = true;
+	vm_facts_write(writer, NULL, spec, FROM_VPORT, plain);
 }
 
 void vm_derive_reported(struct vport_editor *editor, json_t *vports)
@@ -273,7 +246,6 @@ void vm_derive_reported(struct vport_editor *editor, json_t *vports)
 	json_t *entry;
 	size_t i;
 
-	adopt_old_hosts(editor, vports);
 	json_array_foreach (vports, i, entry) {
 		_cleanup_arena_ struct arena arena = {};
 		const size_t nr =

@@ -20,8 +20,7 @@ void vm_derive_note_machines(struct vport_editor *editor,
 /* Derives the noted VMs, and the vports that were saved. Returns 0, or fail() if a vport of this
  * host cannot take its change; that is tried again later. */
 int vm_derive_due(struct vport_editor *editor);
-/* Takes other hosts' vports as dfwsyncd reports them, and derives them in place. The records of
- * those on a host of release 0.8 enter the inventory. */
+/* Takes other hosts' vports as dfwsyncd reports them, and derives them in place. */
 void vm_derive_reported(struct vport_editor *editor, json_t *vports);
 /* Lets the record of another host's vport enter the inventory, if it is newer. */
 void vm_derive_adopt(struct fact_writer *writer, const json_t *entry,

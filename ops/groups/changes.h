@@ -75,8 +75,6 @@ OPERATION_DECLARE(change_publish, state_change, published_change);
 	F(published_change, published, OPERATOR, "", .embedded = true)                       \
 	F(optional_string, group, OPERATOR, "also wait until dfwd has this group's members") \
 	F(boolean, tokens, OPERATOR, "also wait until dfwd has the tokens")                  \
-	F(boolean, machines, OPERATOR, "also wait until dfwd has the machines outside",      \
-	  .omit_empty = true)                                                                \
 	F(i64, now, OPERATOR, "the author's clock, in seconds since 1970; 0 in a repeated request")
 RECORD_DECLARE(awaited_change, AWAITED_CHANGE_FIELDS);
 

@@ -428,31 +428,13 @@ static int answer_past_copy(struct routing *call, const char *vport, int r)
 	return answer_there(call, location.host);
 }
 
-/* A host of release 0.8 would refuse a request that has a base. */
-static int check_base_here(const struct routing *call)
-{
-	_cleanup_json_ json_t *answer = NULL;
-	struct routing trial = *call;
-
-	trial.arguments = arena_take_json(call->arena, must_have(json_copy(call->arguments)));
-	json_object_set_new(trial.arguments, "without_host", json_true());
-	json_object_set_new(trial.arguments, "dry_run", json_true());
-	json_object_del(call->arguments, "base");
-	return run_here(&trial, call->operation, &answer);
-}
-
 /* Adds the answer of a VM's host. If that gives none, this host decides for the cluster, and the
  * reply names the other as missing. */
 static int answer_for_vm(struct routing *call, const char *name)
 {
 	const struct vm_nic nic = nic_of_vm(call, name);
-	int r = 0;
+	int r = answer_at_owner(call, nic.vport);
 
-	if (nic.on_old_host && json_object_get(call->arguments, "base"))
-		r = check_base_here(call);
-	if (r < 0)
-		return r;
-	r = answer_at_owner(call, nic.vport);
 	if (r < 0)
 		r = answer_past_copy(call, nic.vport, r);
 	if (r != -EHOSTUNREACH || json_text(call->arguments, "if_match"))

@@ -53,7 +53,6 @@ struct waiting {
 	const struct inventory_change *change;
 	uint64_t end_ns;
 	long pause_ms;
-	struct published_change published;
 	struct string_set settled; /* the hosts that need not be asked again */
 	struct string_map lagging;
 };
@@ -98,23 +97,10 @@ static int wait_here(struct waiting *waiting)
 
 		if (r < 0)
 			return r;
-		waiting->published = progress.published;
 	} while (progress.pending && pause_waiting(waiting));
 	if (progress.pending)
 		return fail_quietly(-ETIMEDOUT, "the change has not entered the cluster log yet");
 	return 0;
-}
-
-/* A host of release 0.8 gets the machines by entries of their own, and the VMs by the registry. */
-static void wait_for_old_host(const struct waiting *waiting, const char *host)
-{
-	struct dfw_context there = *waiting->context;
-
-	there.host = host;
-	if (waiting->change->has_machines)
-		wait_for_change(&there,
-				(struct awaited_change){waiting->published, .machines = true},
-				SPREAD_MS);
 }
 
 /* Returns whether the host needs more time. */
@@ -132,9 +118,7 @@ static bool judge_outcome(struct waiting *waiting, const struct query_outcome *o
 	string_set_add(&waiting->settled, outcome->host);
 	if (outcome->answer)
 		return false;
-	if (outcome->status == -ENOSYS)
-		wait_for_old_host(waiting, outcome->host);
-	else if (outcome->status == -EHOSTDOWN)
+	if (outcome->status == -EHOSTDOWN)
 		name_host(waiting, outcome->host, CODED(HOST_DOWN), outcome->error);
 	else
 		name_host(waiting, outcome->host, CODED(HOST_LAGS),

@@ -70,9 +70,7 @@ OPERATION_DECLARE(inventory_may_decide, empty, empty);
 #define AWAITED_FACT_FIELDS(F) F(string, fact, OPERATOR, "any of a command", .required = true)
 RECORD_DECLARE(awaited_fact, AWAITED_FACT_FIELDS);
 
-#define FACT_PROGRESS_FIELDS(F)                                           \
-	F(boolean, pending, OPERATOR, "the host does not enforce it yet") \
-	F(published_change, published, OPERATOR, "the host's latest entry")
+#define FACT_PROGRESS_FIELDS(F) F(boolean, pending, OPERATOR, "the host does not enforce it yet")
 RECORD_DECLARE(fact_progress, FACT_PROGRESS_FIELDS);
 OPERATION_DECLARE(inventory_await, awaited_fact, fact_progress);
 

@@ -177,19 +177,6 @@ int vm_check_base(const char *vport, uint32_t version, struct optional_i64 base)
 		     vport));
 }
 
-/* A host of release 0.8 would refuse a request that has a base. */
-static int check_base_of_old_host(const struct vm_job *job, const char *vport,
-				  struct optional_i64 base)
-{
-	struct vport_details shown;
-	const int r = operation_invoke(vport_show, job->context, job->arena,
-				       &(struct vport_show_arguments){vport}, &shown);
-
-	if (r < 0 || !shown.vport.status.record)
-		return r;
-	return vm_check_base(vport, shown.vport.status.record->version, base);
-}
-
 /* ---- Which host gets what -------------------------------------------------------------------- */
 
 /* Sets *host to the owner of a vport, or to NULL for the host that the context addresses. */
@@ -223,12 +210,12 @@ static struct host_batch *batch_for(struct vm_job *job, const char *host)
 }
 
 /* A commit-confirm, learned addresses and an ETag are state of the vport's host. So are the vports
- * that are no VM's, and all of release 0.8, which has no inventory. */
+ * that are no VM's. */
 static bool needs_host(const struct vm_job *job, const struct chosen_nic *chosen)
 {
 	const struct vm_nic *nic = &chosen->nic;
 
-	if (!nic->vm_id || nic->is_host || nic->by_pattern || nic->on_old_host)
+	if (!nic->vm_id || nic->is_host || nic->by_pattern)
 		return true;
 	return chosen->change.confirms || chosen->change.update.learning ||
 	       job->arguments->confirm.set || job->arguments->if_match;
@@ -242,10 +229,6 @@ static int assign_nic(struct vm_job *job, struct chosen_nic *chosen, const char 
 	const char *host;
 	int r = find_owner(job, &chosen->nic, &host);
 
-	if (r == 0 && change.base.set && chosen->nic.on_old_host) {
-		r = check_base_of_old_host(job, chosen->nic.vport, change.base);
-		change.base = (struct optional_i64){};
-	}
 	if (r < 0)
 		return r;
 	chosen->is_assigned = true;

@@ -1,7 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# The records of VMs, while two nodes of Proxmox VE are upgraded from release 0.8.0, which has
-# no inventory.
+# The records of VMs, while two nodes of Proxmox VE are upgraded from release 0.9.0.
 # A long list, an override, a quarantine and machines outside are in place, and a connection to each
 # host is busy.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
@@ -10,8 +9,8 @@
 need_root
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD ]]; then
-    [[ -n $(release 0.8.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.8.0)" -O0) || { it "release 0.8.0 builds" false; exit 1; }
+    [[ -n $(release 0.9.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.9.0)" -O0) || { it "release 0.9.0 builds" false; exit 1; }
 fi
 
 GONE=(--mac 02:00:00:00:00:99 --ip 10.20.0.9)
@@ -93,7 +92,7 @@ END
         runs a quarantine vm3 && talk one "$WIRE" "${VM_IP[1]}" 7000 &&
         talk two "$WIRE" "${VM_IP[2]}" 7000
 }
-must "under 0.8.0, two followed guests have a tag of an operator" begin
+must "under 0.9.0, two followed guests have a tag of an operator" begin
 
 converts() {
     upgrades a && talks one && talks two && keeps 1 a 7000 lab && runs a -j vm show vm1 &&
@@ -114,13 +113,6 @@ share_machines() {
         has_machines a '{"nas": {"b": "2"}}' && has_machines b '{"nas": {"b": "2"}}'
 }
 it "either host changes the machines outside of both" share_machines
-LONG_NAME=$(printf 'n%.0s' {1..63})
-substitutes_name() {
-    runs a machine add "$LONG_NAME" --ip 10.20.0.3 --tag c=3 &&
-        shows b 'any(.ips == ["10.20.0.3"] and .tags.c == "3")' machine list &&
-        runs a machine del "$LONG_NAME" && has_machines b '{"nas": {"b": "2"}}'
-}
-it "the old host knows a machine whose name is too long for it" substitutes_name
 # The old host must decode the entry of a VM that has moved in, and its edit must leave the wave.
 moves_in() {
     runs a machine add moving --ip 10.20.0.4 --mac 02:00:00:00:00:44 --tag d=4 &&
@@ -137,7 +129,7 @@ changes_gone() {
         syncd_end_on b TERM && runs a vport set gone --tag -x && runs a vport del gone &&
         DFWSYNCD=$OLD/dfwsyncd syncd_on b && cluster_whole && until_true 60 has_left b
 }
-it "a VM that was deleted under 0.8.0 returns with its tags, and loses one" changes_gone
+it "a VM that was deleted under 0.9.0 returns with its tags, and loses one" changes_gone
 sets() { runs "$1" vport set "vm$2" --tag "+role=$3"; }
 from_old() { sets b 1 db && keeps 1 a 7001 test; }
 it "the old host changes the record of a guest on the new one" from_old

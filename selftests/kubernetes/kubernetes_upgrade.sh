@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2317
 #
-# The chart of release 0.8.0 is upgraded to this tree's, under the monitor's traffic.
+# The chart of release 0.9.0 is upgraded to this tree's, under the monitor's traffic.
 # DFW_RELEASE_BUILD names a build of that release, in its source tree.
 . "$(dirname "$0")/../support/lib.sh"
 # shellcheck source=selftests/support/kubernetes/nodes_lib.sh
@@ -12,7 +12,7 @@ PLANE=node-role.kubernetes.io/control-plane
 # The control plane has one node, so a second replica of dfw-ca would stay pending.
 VALUES=console.tlsSecret=console,metrics.enabled=true,cluster.ca.replicas=1
 OLD=${DFW_RELEASE_BUILD-}
-[[ $OLD || $(release 0.8.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+[[ $OLD || $(release 0.9.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
 
 system() { nodes kubectl --namespace dfw-system "$@"; }
 helm() { nodes helm --namespace dfw-system "$@"; }
@@ -24,7 +24,7 @@ host_ids() { nodes dfwctl node1 -j cluster status | jq -c '[.hosts[] | [.id, .st
 
 # The old console's pages are never opened, so this tree's stand in for them.
 install_release() {
-    [[ $OLD ]] || OLD=$(build_of "$(release 0.8.0)" -O0) || return 1
+    [[ $OLD ]] || OLD=$(build_of "$(release 0.9.0)" -O0) || return 1
     CFLAGS=-O0 saying make -s -C "$OLD/.." WERROR= FORTIFY= build/dfw-{api,cni,export,follow} &&
         cp -rn "$BUILD/console" "$OLD/" && saying helm uninstall dfw --ignore-not-found &&
         saying kube label node node1 $PLANE= && make_console_secret &&
@@ -38,7 +38,7 @@ begin() {
         are_ready a b && soon saying writes node1 23 && IDS=$(host_ids) && saying nodes upload_dfw
 }
 nodes_up
-must "release 0.8.0 is installed" install_release
+must "release 0.9.0 is installed" install_release
 must "pods run, and the control plane writes the policy" begin
 MONITORED=(a b)
 

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# On the test bed, a cluster is upgraded from the packages of 0.8, one host at a time. The calls to
+# On the test bed, a cluster is upgraded from the packages of 0.9, one host at a time. The calls to
 # web1 depend on the operator's rule, those to db1 on a tenant's, and those to app1 on a follower's.
 # DFW_RELEASE_BUILD names a build folder of that release after `make deb`; otherwise it is built
 # from git.
@@ -19,9 +19,9 @@ builds_release() {
         saying env CFLAGS=-O0 WERROR= FORTIFY= make -C "$OLD/.." deb
 }
 if [[ -z $OLD ]]; then
-    RELEASE=$(release '0\.8\.[0-9]*')
+    RELEASE=$(release '0\.9\.[0-9]*')
     [[ $RELEASE ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    must "the packages of 0.8 build" builds_release
+    must "the packages of 0.9 build" builds_release
 fi
 
 OLD_DEBS=("$OLD"/deb/dfw{,-sync,-api,-export}_*.deb)
@@ -30,7 +30,7 @@ dpkg_old() { saying on "$1" sh -c "dpkg -i old/*.deb"; }
 installs_old() {
     mkdir "$SHARED/old" && cp "${OLD_DEBS[@]}" "$SHARED/old/" && each_host dpkg_old
 }
-must "the packages of 0.8 install" installs_old
+must "the packages of 0.9 install" installs_old
 must "they make a cluster" bed_cluster
 must "two guests start" bed_guests
 
@@ -76,7 +76,7 @@ quarantines() {
 }
 must "a further guest is in quarantine" quarantines
 ALWAYS_DECLARED+=('^status: .: quarantined: .*ill1')
-each_host new_warnings >/dev/null # those of 0.8
+each_host new_warnings >/dev/null # those of 0.9
 must "the guests are filtered" monitored true
 
 # A single scenario, so that the same connections last through all three upgrades.

@@ -1,6 +1,6 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
-# A cluster of release 0.8.0 is upgraded to this tree under traffic, host by host. In between, it is
+# A cluster of release 0.9.0 is upgraded to this tree under traffic, host by host. In between, it is
 # operated from both sides, and a VM migrates between them with its flows and DNS names.
 # DFW_RELEASE_BUILD names a build folder of that release; otherwise it is built from git.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
@@ -10,8 +10,8 @@ DNSMASQ=$(command -v dnsmasq || echo /usr/sbin/dnsmasq)
 [[ -x $DNSMASQ ]] || skip_all "no dnsmasq"
 OLD=${DFW_RELEASE_BUILD:-}
 if [[ -z $OLD ]]; then
-    [[ -n $(release 0.8.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
-    OLD=$(build_of "$(release 0.8.0)" -O0) || { it "release 0.8.0 builds" false; exit 1; }
+    [[ -n $(release 0.9.0) ]] || skip_all "needs the repository's history, or DFW_RELEASE_BUILD"
+    OLD=$(build_of "$(release 0.9.0)" -O0) || { it "release 0.9.0 builds" false; exit 1; }
 fi
 
 INVITE=--operator
@@ -96,7 +96,7 @@ begin() {
         talk three "${VM[1]}" "${VM_IP[3]}" 7000 && resolves && enforces &&
         runs b backup "$TMP/backup-b"
 }
-must "a cluster of 0.8.0 has connections, a resolved name and a block" begin
+must "a cluster of 0.9.0 has connections, a resolved name and a block" begin
 
 # ---- operating a mixed cluster -------------------------------------------------------------------
 
@@ -177,15 +177,15 @@ closes_guest() {
     local n
     for n in 0 1; do
         runs b vport add "two:$n" --dev "two$n" --mac "02:00:00:00:79:0$n" \
-            --tag "dfw-follow=proxmox,dfw-id=200.net$n" || return 1
+            --vm two || return 1
     done
-    runs b quarantine proxmox/200 && soon_prints dfw-quarantine b vport show two:1
+    runs b quarantine two && soon_prints dfw-quarantine b vport show two:1
 }
 must "the old release quarantines a guest with two NICs" closes_guest
 must "a first host is upgraded, and stays in the cluster" upgrades b
 releases_guest() {
     prints dfw-quarantine b vport show two:0 && prints dfw-quarantine b vport show two:1 &&
-        runs b unquarantine proxmox/200 &&
+        runs b unquarantine two &&
         not prints dfw-quarantine b vport list --local && runs b vport del two:0 &&
         runs b vport del two:1
 }
@@ -194,7 +194,7 @@ restores() {
     stops b && rm -r "${HOST_STATE[b]}" && runs b restore "$TMP/backup-b" && rises b &&
         meet a b c && enforces
 }
-must "it is restored from its backup of 0.8.0" restores
+must "it is restored from its backup of 0.9.0" restores
 operates b "under an old writer, the new host"
 operates c "an old host"
 must "a VM migrates to the new host, with its connections and its names" moves a b

@@ -2,7 +2,7 @@
 # SPDX-License-Identifier: GPL-2.0
 # An upgrade in place, to maps with another layout and back: under traffic no connection is lost and
 # no packet is decided wrongly. `make check-long` adds a build with one more drop reason, and
-# begins with release 0.8.0, which is built from git unless DFW_RELEASE_BUILD names its folder.
+# begins with release 0.9.0, which is built from git unless DFW_RELEASE_BUILD names its folder.
 # shellcheck source=selftests/support/lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/lib.sh"
 need_root
@@ -168,16 +168,16 @@ releases() {
 takes_changes() { ctl vport del vm3 >/dev/null && apply_open 5201 7000 7002 7020; }
 
 OLD=${DFW_RELEASE_BUILD:-}
-if [[ -z $OLD && -n $(release 0.8.0) ]] && ! check_quickly; then
-    OLD=$(build_of "$(release 0.8.0)" -O0) || { it "release 0.8.0 builds" false; exit 1; }
+if [[ -z $OLD && -n $(release 0.9.0) ]] && ! check_quickly; then
+    OLD=$(build_of "$(release 0.9.0)" -O0) || { it "release 0.9.0 builds" false; exit 1; }
 fi
 [[ -z $OLD ]] || DFWD=$OLD/dfwd DFWCTL=$OLD/dfwctl
 must "two vports, a policy, and traffic" begin
 if [[ -n $OLD ]]; then
-    must "0.8.0 has thousands of flows, and a resolved name" fills_tables
+    must "0.9.0 has thousands of flows, and a resolved name" fills_tables
     must "it quarantines a VM" quarantines
-    must "from 0.8.0: no flow is lost, no packet decided wrongly" from_release
-    it "the name that was resolved under 0.8.0 still opens" opens "${VM[3]}" "$WIRE_IP" 8000
+    must "from 0.9.0: no flow is lost, no packet decided wrongly" from_release
+    it "the name that was resolved under 0.9.0 still opens" opens "${VM[3]}" "$WIRE_IP" 8000
     must "the quarantine has lasted, until it is ended" releases
     must "the upgraded host takes changes of its vports and its policy" takes_changes
 fi

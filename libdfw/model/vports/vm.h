@@ -25,9 +25,8 @@ struct vm_nic {
 	const char *vm_id;
 	const char *host; /* NULL: this host */
 	bool quarantined;
-	bool is_host;	  /* the vport protects a host, and belongs to no VM */
-	bool on_old_host; /* its host runs release 0.8, which has no inventory */
-	bool by_pattern;  /* the configuration of its host has made it */
+	bool is_host;	 /* the vport protects a host, and belongs to no VM */
+	bool by_pattern; /* the configuration of its host has made it */
 };
 
 struct vm_nics {

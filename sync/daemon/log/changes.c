@@ -97,8 +97,6 @@ static int check_progress(struct syncd *d, struct change_waiter *waiter)
 	}
 	if (r == 0 && awaited->tokens)
 		r = tokens_progress(d);
-	if (r == 0 && awaited->machines)
-		r = inventory_log_progress(d);
 	if (r == 0 && awaited->published.entry)
 		r = cluster_log_check_saved(d);
 	if (r == -EINPROGRESS && !dfwd_connected(d))

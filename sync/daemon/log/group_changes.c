@@ -13,8 +13,6 @@
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 
-/* Members per log entry. A request to dfwd that has so many takes no further group. */
-#define ADDED_MEMBERS_MAX 20000
 #define PLAIN_MEMBERS_MAX 8 /* more go to dfwd packed */
 #define EXPRESS_DONE_MAX  4096
 #define RETRY_MS	  5000
@@ -73,9 +71,9 @@ static int append_list(struct syncd *d, struct members_entry entry, struct prefi
 
 	if (entry.until)
 		drop_permanent(history_of(d, entry.group), list);
-	for (size_t at = 0; at < list->nr && r == 0; at += ADDED_MEMBERS_MAX) {
+	for (size_t at = 0; at < list->nr && r == 0; at += ENTRY_MEMBERS_MAX) {
 		const struct prefix_list part = {.items = &list->items[at],
-						 .nr = MIN(list->nr - at, ADDED_MEMBERS_MAX)};
+						 .nr = MIN(list->nr - at, ENTRY_MEMBERS_MAX)};
 		_cleanup_free_ char *packed = packs ? must_have(prefix_list_pack(&part)) : NULL;
 		_cleanup_arena_ struct arena arena = {};
 
@@ -396,7 +394,7 @@ static struct group_update make_update(struct syncd *d, struct arena *arena, con
 }
 
 /* Moves the changes of groups from `changed` to `sent`, until their count *nr reaches
- * ADDED_MEMBERS_MAX. A group moves whole, so that packets never see a part of a list. With `blocks`
+ * ENTRY_MEMBERS_MAX. A group moves whole, so that packets never see a part of a list. With `blocks`
  * it takes only blocked addresses, and otherwise only the members of ordinary groups. */
 static void take_changes(struct changed_groups *changed, bool blocks, struct changed_groups *sent,
 			 size_t *nr)
@@ -404,7 +402,7 @@ static void take_changes(struct changed_groups *changed, bool blocks, struct cha
 	dict_for_each (members, changed) {
 		const char *group = dict_key(members);
 
-		if (policy_members_are_blocks(group) != blocks || *nr >= ADDED_MEMBERS_MAX)
+		if (policy_members_are_blocks(group) != blocks || *nr >= ENTRY_MEMBERS_MAX)
 			continue;
 		*nr += members->list.nr;
 		changed_group(sent, group)->list = members->list;
@@ -462,27 +460,13 @@ static bool has_long_change(const struct syncd *d)
 	return false;
 }
 
-/* Whether the entry follows a full one that has its members as text, as the next part of a list. */
-static bool continues_list(const struct entries *set, const struct log_entry *entry)
-{
-	list_for_each (name, &entry->parents) {
-		const struct log_entry *parent = dict_get(&set->names, *name);
-
-		if (parent && parent->host == entry->host && parent->members.converted &&
-		    parent->members.nr == ADDED_MEMBERS_MAX)
-			return true;
-	}
-	return false;
-}
-
 /* Whether the entry adds a few members, and is no part of a long change. Such a part is packed,
- * however short it is, unless a host of release 0.8 has written it while catching up. */
-static bool is_short_addition(const struct entries *set, const struct log_entry *entry)
+ * however short it is. */
+static bool is_short_addition(const struct log_entry *entry)
 {
 	const struct members_content *members = &entry->members;
 
-	return members->in && members->converted && members->nr <= PREFIX_LIST_SHORT &&
-	       !continues_list(set, entry);
+	return members->in && members->converted && members->nr <= PREFIX_LIST_SHORT;
 }
 
 /* Returns the new blocks of a group that may overtake, and notes their entries. Those that the
@@ -497,7 +481,7 @@ static struct prefix_list take_express(struct syncd *d, const char *group, uint6
 	list_for_each (entry, history_of(d, group)) {
 		_cleanup_prefixes_ struct prefix_list members = {};
 
-		if ((*entry)->arrival < first || !is_short_addition(d->log.set, *entry))
+		if ((*entry)->arrival < first || !is_short_addition(*entry))
 			continue;
 		members_entry_unpack(*entry, &members);
 		if (pending && prefix_lists_meet(&members, &pending->list))

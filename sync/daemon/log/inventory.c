@@ -20,29 +20,20 @@
 
 /* ---- The hosts ------------------------------------------------------------------------------- */
 
-bool inventory_host_is_old(const struct syncd *d, uint32_t host)
-{
-	struct host_info info;
-
-	return sync_host_info(d->cluster.sync, host, &info) == 0 && !info.has_inventory;
-}
-
 struct host_survey {
 	struct syncd *d;
-	bool has_old, has_absent;
-	LIST_OF(uint32_t) operators; /* the live ones of this release; malloc'd */
+	bool has_absent;
+	LIST_OF(uint32_t) operators; /* the live ones; malloc'd */
 };
 
 static void survey_host(void *data, const struct member_record *member)
 {
 	struct host_survey *survey = data;
-	const bool is_old = inventory_host_is_old(survey->d, member->host);
 
 	if (signatures_revoked(survey->d, member->host))
 		return;
-	survey->has_old |= is_old;
 	survey->has_absent |= member->state != MEMBER_ALIVE;
-	if (!is_old && member->state < MEMBER_DEAD && signatures_operator(survey->d, member->host))
+	if (member->state < MEMBER_DEAD && signatures_operator(survey->d, member->host))
 		*list_push(NULL, &survey->operators) = member->host;
 }
 
@@ -148,9 +139,9 @@ static bool is_full(const struct syncd *d)
 }
 
 /* Returns the facts that the log lacks. The ids of new records for which it has no room go to
- * `refused`. Changes of machines are added to `old_changes`, unless that is NULL. */
+ * `refused`. */
 static struct facts select_news(struct syncd *d, struct arena *arena, struct facts *offered,
-				json_t *refused, json_t *old_changes)
+				json_t *refused)
 {
 	const struct fact_index *index = &d->inventory.index;
 	struct facts news = {}, record;
@@ -160,7 +151,6 @@ static struct facts select_news(struct syncd *d, struct arena *arena, struct fac
 		_cleanup_arena_ struct arena scratch = {};
 		const char *id = record.items->record;
 		const struct facts logged = fact_index_record(index, &scratch, id);
-		struct facts after = {};
 
 		if (!logged.nr && is_full(d)) {
 			json_array_append_new(refused, json_string(id));
@@ -170,23 +160,17 @@ static struct facts select_news(struct syncd *d, struct arena *arena, struct fac
 		list_for_each (fact, &record)
 			if (!facts_cover(&logged, fact))
 				*list_push(arena, &news) = *fact;
-		if (!old_changes)
-			continue;
-		facts_append(&scratch, &after, &logged);
-		facts_append(&scratch, &after, &record);
-		facts_merge(&after);
-		old_machines_compare(&logged, &after, old_changes);
 	}
 	return news;
 }
 
-static int append_under_new_key(struct syncd *d, const char *kind, json_t *content)
+static int append_under_new_key(struct syncd *d, json_t *content)
 {
 	char key[KEY_DIGITS + 1];
 	const int r = token_random(key, KEY_DIGITS);
 
 	if (r == 0)
-		return cluster_log_append(d, kind, key, NULL, content);
+		return cluster_log_append(d, INVENTORY_KIND, key, NULL, content);
 	json_decref(content);
 	return r;
 }
@@ -216,30 +200,12 @@ static int append_facts(struct syncd *d, struct arena *arena, const struct facts
 			return cluster_log_append(d, INVENTORY_KIND, replaced->key, NULL,
 						  json_pack("{s:s}", "facts", text));
 	}
-	return append_under_new_key(d, INVENTORY_KIND,
-				    json_pack("{s:s}", "facts", packed(arena, news)));
-}
-
-/* An entry has room for so many machines of the largest size. */
-static int append_old_changes(struct syncd *d, const json_t *changes)
-{
-	const size_t nr_max = FACTS_PACKED_MAX / (MACHINE_MAX_BYTES + 128);
-	int r = 0;
-
-	for (size_t first = 0; r == 0 && first < json_array_size(changes); first += nr_max) {
-		_cleanup_json_ json_t *part = json_array();
-
-		for (size_t i = first; i < MIN(first + nr_max, json_array_size(changes)); i++)
-			json_array_append(part, json_array_get(changes, i));
-		r = append_under_new_key(d, OLD_MACHINES_KIND, old_machines_content(part));
-	}
-	return r;
+	return append_under_new_key(d, json_pack("{s:s}", "facts", packed(arena, news)));
 }
 
 static int publish_facts(struct syncd *d, const char *text, json_t *refused)
 {
 	_cleanup_(survey_free) struct host_survey hosts = survey_hosts(d);
-	_cleanup_json_ json_t *old_changes = hosts.has_old ? json_array() : NULL;
 	_cleanup_arena_ struct arena arena = {};
 	struct facts offered = {}, news;
 	int r = facts_parse(&arena, text, &offered);
@@ -247,13 +213,10 @@ static int publish_facts(struct syncd *d, const char *text, json_t *refused)
 	if (r < 0)
 		return r;
 	update_index(d);
-	news = select_news(d, &arena, &offered, refused, old_changes);
+	news = select_news(d, &arena, &offered, refused);
 	if (!news.nr)
 		return 0;
-	r = append_facts(d, &arena, &news, &hosts);
-	if (r < 0)
-		return r;
-	return append_old_changes(d, old_changes);
+	return append_facts(d, &arena, &news, &hosts);
 }
 
 /* Whether an entry of this release has the fact. */
@@ -266,7 +229,7 @@ static bool is_restated(const struct fact_index *index, const struct fact *fact)
 	return false;
 }
 
-/* Converts the entries of release 0.8, whose hosts drop one that they take for obsolete. */
+/* Migrates the entries that release 0.8 has left. They are signed, so sync.db cannot rewrite them. */
 static void restate_old_entries(struct syncd *d)
 {
 	_cleanup_(survey_free) struct host_survey hosts = survey_hosts(d);
@@ -322,7 +285,6 @@ static void on_submitted(void *data, const struct query *query, json_t *answer)
 	end_handing_on(d, NULL, json_incref(json_object_get(answer, "refused")));
 }
 
-/* Among hosts of release 0.8 alone, the records stay here as if they were refused. */
 static void submit_facts(struct syncd *d, const char *text)
 {
 	_cleanup_(survey_free) struct host_survey hosts = survey_hosts(d);
@@ -331,9 +293,7 @@ static void submit_facts(struct syncd *d, const char *text)
 	int r;
 
 	if (!hosts.operators.nr) {
-		end_handing_on(d, "no operator host of this release is alive", NULL);
-		if (hosts.has_old)
-			d->inventory.out.error[0] = '\0';
+		end_handing_on(d, "no operator host is alive", NULL);
 		return;
 	}
 	host = hosts.operators
@@ -593,15 +553,13 @@ const char *inventory_log_error(const struct syncd *d)
 	return is_full(d) ? INVENTORY_IS_FULL : NULL;
 }
 
-/* Like inventory_log_progress(), for one record, or for all if `id` is NULL. */
+/* Returns 0 if dfwd has the log's record, -EINPROGRESS, or fail(). */
 static int check_delivered(struct syncd *d, const char *id)
 {
 	const struct logged_inventory *inventory = &d->inventory;
 	const struct string_set *unsent = &inventory->in.unsent, *pending = &inventory->in.pending;
-	bool waits = dict_size(unsent) || dict_size(pending);
+	const bool waits = dict_has(unsent, id) || dict_has(pending, id);
 
-	if (id)
-		waits = dict_has(unsent, id) || dict_has(pending, id);
 	if (!dfwd_connected(d))
 		return fail_quietly(-EIO, "its dfwd does not run");
 	if (inventory->in.error[0] && !dict_size(pending))
@@ -613,18 +571,11 @@ static int check_delivered(struct syncd *d, const char *id)
 	return 0;
 }
 
-int inventory_log_progress(struct syncd *d)
-{
-	update_index(d);
-	return check_delivered(d, NULL);
-}
-
 static int await_fact(struct syncd *d, struct control_call *call, struct arena *arena,
 		      const struct awaited_fact *awaited)
 {
 	const char *from = call->request->from;
-	const struct entries *set = d->log.set;
-	struct fact_progress progress = {.published.author = d->cluster.host};
+	struct fact_progress progress = {};
 	struct facts given = {}, logged;
 	int r = facts_parse(arena, awaited->fact, &given);
 
@@ -645,8 +596,6 @@ static int await_fact(struct syncd *d, struct control_call *call, struct arena *
 	progress.pending = r == -EINPROGRESS;
 	if (from && !call->request->untrusted && !facts_cover(&logged, given.items))
 		sync_log_expect(d->cluster.sync, cluster_host_find(d, from));
-	if (set->nr)
-		progress.published.entry = set->items[set->nr - 1]->hex_name;
 	loop_wake(&d->loop, d->loop.now_ms);
 	control_result(inventory_await, call, &progress);
 	return 0;

@@ -47,11 +47,7 @@ void inventory_log_turn(struct syncd *d);
 /* Call it when a dfwd has connected. */
 void inventory_log_restart(struct syncd *d);
 void inventory_log_stop(struct syncd *d);
-/* Returns 0 if dfwd has the log's records, -EINPROGRESS, or fail(). */
-int inventory_log_progress(struct syncd *d);
 /* Returns why this host's inventory differs from the cluster's, or NULL. */
 const char *inventory_log_error(const struct syncd *d);
-/* Whether the host is known to run release 0.8, which has no inventory. */
-bool inventory_host_is_old(const struct syncd *d, uint32_t host);
 
 #endif

@@ -2,8 +2,7 @@
 #ifndef SYNC_DAEMON_OLD_MACHINES_H
 #define SYNC_DAEMON_OLD_MACHINES_H
 
-/* Release 0.8 keeps whole machines outside in entries of their own kind. While a cluster has such a
- * host, each change of a machine is translated in one direction or the other. */
+/* A cluster that dates from release 0.8 may have entries with whole machines outside in its log. */
 
 #include "libdfw/model/vports/facts.h"
 #include "sync/log_entry.h"
@@ -11,11 +10,7 @@
 #define OLD_MACHINES_KIND "machines"
 
 /* Appends the facts that such an entry stands for. One that is invalid has none, and neither has
- * one from old_machines_content(). */
+ * one that release 0.9 has translated from facts. */
 void old_machines_read(struct arena *arena, const struct log_entry *entry, struct facts *facts);
-/* Adds to the array `changes` how a merged record's machine has changed, if it has. */
-void old_machines_compare(const struct facts *before, const struct facts *after, json_t *changes);
-/* Returns the content of an entry with these changes, a new reference. */
-json_t *old_machines_content(json_t *changes);
 
 #endif

@@ -122,7 +122,6 @@ struct host_view {
 	bool revoked;
 	bool forgotten;
 	bool plain;	 /* the host lacks the operator role */
-	bool is_old;	 /* it runs release 0.8 */
 	bool over_quota; /* it has too many duplicate vports */
 	bool dead;
 	bool unheard; /* `dead` only because this daemon has just started */
@@ -171,7 +170,6 @@ static void look_at_host(const struct syncd *d, uint32_t host, struct host_view 
 	view->revoked = signatures_revoked(d, host);
 	view->forgotten = trust_bundle_forgets(&d->cluster.identity->trust_bundle, host);
 	view->plain = !signatures_operator((struct syncd *)d, host);
-	view->is_old = inventory_host_is_old(d, host);
 	view->over_quota = record_content(cluster_log_records(d, RECORD_DUPLICATE), view->name);
 	view->dead =
 		sync_member(d->cluster.sync, host, &member) == 0 && member.state == MEMBER_DEAD;
@@ -282,8 +280,6 @@ static int describe_found(const struct syncd *d, const struct found_vport *found
 		set_vport_member(json, "lost", json_true());
 	if (found->host->plain)
 		set_vport_member(json, "plain", json_true());
-	if (found->host->is_old)
-		set_vport_member(json, "old_host", json_true());
 	if (found->grant)
 		set_vport_member(json, "grant", json_incref(found->grant));
 	if (found->duplicate_claim)
