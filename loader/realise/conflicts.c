@@ -84,6 +84,14 @@ size_t conflicts_count_losses(const struct conflicts *conflicts)
 	return nr;
 }
 
+bool conflicts_involve_machine(const struct conflicts *conflicts)
+{
+	dict_for_each (kept, &conflicts->by_uuid)
+		if (kept->is_machine || kept->conflict.loss == LOSS_UNANNOUNCED)
+			return true;
+	return false;
+}
+
 struct string_list conflicts_unannounced(const struct conflicts *conflicts, struct arena *arena)
 {
 	struct string_list uuids = {};

@@ -30,6 +30,8 @@ const struct vport_conflict *conflicts_find(const struct conflicts *conflicts,
 					    const uint8_t uuid[16]);
 /* Counts the vports that have lost a name or an address. */
 size_t conflicts_count_losses(const struct conflicts *conflicts);
+/* Whether a machine outside has an address in common with a vport or another machine. */
+bool conflicts_involve_machine(const struct conflicts *conflicts);
 /* Lists the uuids of the vports whose VMs run unannounced. */
 struct string_list conflicts_unannounced(const struct conflicts *conflicts, struct arena *arena);
 

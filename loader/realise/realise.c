@@ -360,8 +360,8 @@ static struct revision *revision_new(struct realised *realised, const struct pol
 }
 
 /* Whether all vports are sure to keep their names and addresses under a new policy. A policy can
- * affect these in only two ways: by reserving names or addresses, and by lacking a vport's profile,
- * which excludes that vport from the compilation. */
+ * affect these by reserving names or addresses, and by lacking a vport's profile, which excludes
+ * that vport from the compilation. Its rules also decide who gets a machine's contested address. */
 static bool policy_keeps_vports(const struct realised *realised, const struct policy *policy)
 {
 	const struct vports *vports = realised->vports;
@@ -369,7 +369,8 @@ static bool policy_keeps_vports(const struct realised *realised, const struct po
 					 !realised->remote.tracks_changes ||
 					 dict_size(&realised->remote.unresolved);
 
-	if (!policy || !realised->policy || has_pending_changes)
+	if (!policy || !realised->policy || has_pending_changes ||
+	    conflicts_involve_machine(&realised->conflicts))
 		return false;
 	if (policy_group(policy, POLICY_RESERVED) ||
 	    policy_group(realised->policy, POLICY_RESERVED))
