@@ -46,7 +46,7 @@ struct asset {
 	bool is_of_export; /* files of this form list all that their source has, unless filtered */
 	bool is_stopped;
 	bool is_quarantined;
-	bool is_retired; /* it is a row of `machine list` that says so */
+	bool is_retired; /* it has only its denials in the cluster that lists it */
 	/* It is a row of RVTools, `import nsx` or `vport list`, and so may lack addresses. */
 	bool is_from_hypervisor;
 	bool has_all_tags;	  /* it is a row of `import nsx` or `vport list` */

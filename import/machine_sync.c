@@ -210,6 +210,24 @@ static void decide_missing(struct planner *planner)
 		   "their rights unless you give --whole");
 }
 
+/* Nothing tells a machine that was added by hand from one that release 0.9 has imported. */
+static void note_sourceless(struct planner *planner)
+{
+	struct string_list unlisted = {};
+	bool has_adopted = false;
+
+	list_for_each (row, planner->rows)
+		if (row->use == ROW_MACHINE && row->asset->is_of_export && row->known)
+			has_adopted |= !row->known->machine.imported;
+	list_for_each (info, planner->machines)
+		if (has_adopted && !info->machine.imported &&
+		    *fate_of(planner, info) != FATE_LISTED)
+			*list_push(planner->arena, &unlisted) = info->machine.name;
+	note_names(planner, &unlisted,
+		   "no import retires the machines that have no source; if they are gone, run "
+		   "`dfwctl machine del`");
+}
+
 /* Whether the row's machine goes over to the file's source. A machine that two kinds of sources
  * list stays with the first, and a plain table yields to any export. */
 static bool adopts(struct planner *planner, const struct machine_row *row)
@@ -498,6 +516,7 @@ struct machine_edit_list machine_sync_plan(struct arena *arena, const struct mac
 	list_for_each (row, rows)
 		choose_source(&planner, row->asset);
 	decide_missing(&planner);
+	note_sourceless(&planner);
 	list_for_each (row, rows)
 		if (is_in_doubt(&planner, row))
 			row->use = ROW_OTHER;

@@ -3,6 +3,7 @@
 #include "import/vport_rows.h"
 #include "common/base/json.h"
 #include "libdfw/model/vports/vm.h"
+#include "policy/identity_tags.h"
 #include "policy/language/model.h"
 
 bool vport_rows_match(const struct table_rows *rows)
@@ -65,13 +66,15 @@ void vport_rows_prepare(struct arena *arena, struct table_rows *rows, struct ass
 		json_t *cells = row->cells;
 		const struct vm_nic nic = vm_nic_of_json(arena, cells);
 		const char *network = first_network(cells);
+		const json_t *tags = json_object_get(cells, "tags");
 
 		if (streq(json_text(cells, "type"), TYPE_HOST) || has_flag(cells, "ended") ||
-		    network_is_in(network, NETWORK_LOCAL))
+		    network_is_in(network, NETWORK_LOCAL) || json_text(tags, REHEARSAL_TAG))
 			continue;
 		json_object_set_new(cells, "vm", json_string(nic.vm));
 		json_object_set_new(cells, "vm_id", json_string(nic.vm_id));
 		json_object_set_new(cells, "quarantined", json_boolean(nic.quarantined));
+		json_object_set_new(cells, "doubtful", json_boolean(json_text(tags, DOUBT_TAG)));
 		json_object_set_new(cells, "network", json_string(network));
 		json_object_set_new(cells, "ips", all_addresses(cells));
 		json_object_set_new(cells, "tags", tags_without_own(cells));
@@ -86,6 +89,7 @@ void vport_rows_describe(struct arena *, json_t *cells, struct asset *asset)
 	asset->id = json_text(cells, "vm_id");
 	asset->uuid = nullptr; /* that column is the vport's */
 	asset->is_quarantined = has_flag(cells, "quarantined");
+	asset->is_retired = has_flag(cells, "doubtful");
 	asset->is_stopped = has_flag(cells, "vm_stopped") || has_flag(cells, "no_carrier") ||
 			    !has_flag(cells, "attached");
 	asset->is_from_hypervisor = asset->is_of_export = true;

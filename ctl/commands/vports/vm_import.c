@@ -10,6 +10,7 @@
 #include "ctl/commands/vports/inventory_file.h"
 #include "import/machine_rows.h"
 #include "libdfw/model/valid_names.h"
+#include "libdfw/model/vports/identity.h"
 #include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/machine_tags.h"
@@ -48,7 +49,7 @@ struct vm_import {
 	const char *file;
 	struct hash_table vms_by_name;	  /* struct vm_matches, by name and by id */
 	struct hash_table vms_by_stem;	  /* struct vm_info */
-	struct hash_table vms_by_mac;	  /* struct vm_info */
+	struct hash_table vms_by_mac;	  /* struct vm_matches */
 	struct hash_table vms_by_machine; /* struct vm_info, by the machine that each is or was */
 	struct hash_table gone_vms;	  /* struct vm_info, by the stem of its name and by id */
 	struct hash_table vm_addresses;	  /* struct string_list by id; only if names repeat */
@@ -107,30 +108,39 @@ static enum exit_status read_inventory_file(const struct vm_import *import, stru
 	return inventory_file_read(import->arena, import->file, &columns, assets);
 }
 
-static void index_vm(struct vm_import *import, const char *name, const struct vm_info *vm)
+static void index_vm(struct arena *arena, struct hash_table *index, const char *key,
+		     const struct vm_info *vm)
 {
-	struct arena *arena = import->arena;
-	struct vm_matches *matches = hash_table_add_name(arena, &import->vms_by_name, name,
-							 arena_new(arena, struct vm_matches, 1));
+	struct vm_matches *matches =
+		hash_table_add_name(arena, index, key, arena_new(arena, struct vm_matches, 1));
 
 	*list_push(arena, matches) = vm;
 }
 
-static void index_origin(struct vm_import *import, struct vm_info *vm)
+static struct string_list macs_of_vm(struct arena *arena, const struct vm_info *vm)
 {
-	const char *machine = string_map_get(&vm->in_force.tags, MACHINE_TAG);
-	struct arena *arena = import->arena;
+	struct string_list all = {};
 
-	if (machine)
-		hash_table_add_name(arena, &import->vms_by_machine, machine, vm);
 	list_for_each (setting, &vm->settings) {
 		struct string_list macs = {};
 
 		if (streq(setting->setting, "macs"))
 			macs = list_items(arena, setting->value);
 		list_for_each (mac, &macs)
-			hash_table_add_name(arena, &import->vms_by_mac, *mac, vm);
+			*list_push(arena, &all) = *mac;
 	}
+	return all;
+}
+
+static void index_origin(struct vm_import *import, struct vm_info *vm)
+{
+	const char *machine = string_map_get(&vm->in_force.tags, MACHINE_TAG);
+	const struct string_list macs = macs_of_vm(import->arena, vm);
+
+	if (machine)
+		hash_table_add_name(import->arena, &import->vms_by_machine, machine, vm);
+	list_for_each (mac, &macs)
+		index_vm(import->arena, &import->vms_by_mac, *mac, vm);
 }
 
 /* Returns a name in lower case, and without a domain. */
@@ -159,10 +169,10 @@ static enum exit_status read_vms(struct vm_import *import, bool current)
 	/* A VM that is missing from the list would be taken for a machine outside. */
 	if (answer_was_incomplete())
 		return command_error("the list of VMs is incomplete; nothing was changed");
-	import->vms_by_name = (struct hash_table){};
+	import->vms_by_name = import->vms_by_mac = (struct hash_table){};
 	list_for_each (vm, &vms) {
-		index_vm(import, vm->id, vm);
-		index_vm(import, vm->name, vm);
+		index_vm(import->arena, &import->vms_by_name, vm->id, vm);
+		index_vm(import->arena, &import->vms_by_name, vm->name, vm);
 		index_origin(import, vm);
 		hash_table_add_name(import->arena, &import->vms_by_stem,
 				    stem_of(import->arena, vm->name), vm);
@@ -378,15 +388,27 @@ static void plan_machine(struct vm_import *import, struct machine_row *row)
 		use_for_machine(import, row);
 }
 
+/* Of a VM and its copies, the row means the one that it names. */
 static const struct vm_info *vm_with_mac(const struct vm_import *import, const struct asset *asset)
 {
-	list_for_each (mac, &asset->macs) {
-		const struct vm_info *vm = hash_table_find_name(&import->vms_by_mac, *mac);
+	const struct identity seen = {.macs = asset->macs, .name = asset->name};
+	const struct vm_info *found = NULL;
 
-		if (vm)
-			return vm;
+	list_for_each (mac, &asset->macs) {
+		const struct vm_matches *vms = hash_table_find_name(&import->vms_by_mac, *mac);
+
+		for (size_t i = 0; vms && i < vms->nr; i++) {
+			const struct vm_info *vm = vms->items[i];
+			const struct identity known = {.macs = macs_of_vm(import->arena, vm),
+						       .name = vm->name};
+
+			if (identity_judge(&known, PRESENCE_DEFINED, &seen) != IDENTITY_SAME)
+				continue;
+			if (!found || streq(vm->name, asset->name) || streq(vm->id, asset->name))
+				found = vm;
+		}
 	}
-	return NULL;
+	return found;
 }
 
 /* Plans a row that describes a machine outside even if a VM has its name: it is one already, or it
