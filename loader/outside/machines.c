@@ -284,7 +284,7 @@ static struct string_list list_without(struct arena *arena, const struct string_
 	return rest;
 }
 
-/* Refuses an address or a MAC of `items`. An import goes without it, so that no other row suffers. */
+/* Refuses an address or a MAC of `items`. An import goes without it, to spare the other rows. */
 static void deny_item(struct machine_plan *plan, const struct planned_edit *planned,
 		      struct string_list *items, const char *item, const char *reason)
 {
