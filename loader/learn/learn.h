@@ -87,7 +87,7 @@ struct recent_address {
 	uint32_t nr_moves;	/* moves between vports since `first_move_ns` */
 };
 
-/* The evidence that the subnet of a refused address is on its VM's link. Unknown addresses are 0. */
+/* The evidence that the subnet of a refused address is on its VM's link. 0: not known. */
 struct subnet_proof {
 	struct dfw_addr gateway;   /* the VM has asked for it */
 	struct dfw_addr neighbour; /* it has asked for the refused address */
