@@ -20,8 +20,8 @@ struct byte_span blocks_write(struct db *db, struct arena *arena, struct byte_sp
  * block is damaged or missing, so the caller must compare a checksum. */
 [[nodiscard]] int blocks_read(struct db_query *query, int column, struct arena *arena,
 			      struct byte_span *text);
-/* Runs `deletion`, which returns the block lists of the rows that it deletes, and then deletes their
- * blocks. Those stay that are in a list of the SQL query `remaining`. */
+/* Runs `deletion`, which returns the block lists of the rows that it deletes, and then deletes
+ * their blocks. Those stay that are in a list of the SQL query `remaining`. */
 int blocks_delete(struct db_query *deletion, const char *remaining);
 
 #endif

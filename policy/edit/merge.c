@@ -12,7 +12,7 @@ struct merger {
 	const struct merge_sides *sides;
 	struct outline base, ours, theirs;
 	bool only_denials;
-	/* The names of the groups and services that some denial uses, and that a changed one uses. */
+	/* The groups and services that some denial uses, and that a changed one uses. */
 	struct hash_table denied, needed;
 	struct string_list collisions;
 };

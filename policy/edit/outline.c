@@ -24,7 +24,7 @@ struct outliner {
 
 /* ---- Tokens ---------------------------------------------------------------------------------- */
 
-/* Returns the length of "NAME:" if the text begins with that, and not with an IPv6 address; or 0. */
+/* Returns the length of "NAME:" if the text begins with that, and is no IPv6 address; or 0. */
 static size_t label_length(const char *text)
 {
 	size_t length = 0;

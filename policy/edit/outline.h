@@ -36,7 +36,7 @@ struct outline_item {
 	const char *body;    /* of a block, up to its '{' */
 	const char *opening; /* of a block: like a trail, after its '{' */
 	const char *closing; /* of a block or a file: what follows its last child */
-	const char *trail;   /* its separator, and the rest of its line if that is only a comment */
+	const char *trail;   /* its separator, and a comment or newline right after it */
 	const char *words;   /* the tokens of `body`, with one space after each */
 	const char *name;    /* nullptr: it has none */
 	/* The same in all versions, and unique in one: "tier app/web". Without a name, its words. */

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Fuzzes the merge of policies. The input is three texts, separated by NULs. The outline of each must
- * have all of its bytes. */
+/* Fuzzes the merge of policies. The input is three texts, separated by NULs. The outline of each
+ * must have all of its bytes. */
 #include <stdlib.h>
 
 #include "libdfw/model/policy/bundle.h"

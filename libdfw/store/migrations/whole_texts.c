@@ -6,7 +6,7 @@
 #include "libdfw/store/policies.h"
 #include "common/base/log.h"
 
-/* Calls `convert` for each row that the query `lowest_id` finds, until `convert` has deleted all. */
+/* Calls `convert` for each row that the query `lowest_id` finds, until it has deleted all. */
 static int convert_rows(struct db *db, const char *lowest_id,
 			int (*convert)(struct db *db, int64_t id))
 {
