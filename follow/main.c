@@ -204,7 +204,7 @@ static int run_task(struct follow *follow, enum task_kind task, const char *gues
 		return fail(-EINVAL, "%s cannot be followed: install its hook, see dfw-follow(8)",
 			    follow->reader->name);
 	/* A hook uses the daemon's settings, so that both create the same vport. */
-	if (guest && task != PRINT)
+	if (guest)
 		follow->hook_only = !follow_restore_settings(follow);
 	follow->once = task != FOLLOW;
 	if (task == JOIN)

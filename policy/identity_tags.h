@@ -12,8 +12,9 @@
 #define OWNERS_TAG "dfw-owners"
 /* The name of the VM that this one may be, or is a copy of. Rules that name it select both. */
 #define ORIGINAL_TAG "dfw-original"
-/* The name of the rehearsal of a recovery to which the vport belongs. */
-#define REHEARSAL_TAG "dfw-rehearsal"
+/* The vport is a copy's, and is kept apart from production, in the address space below. */
+#define REHEARSAL_TAG		 "dfw-rehearsal"
+#define POLICY_REHEARSAL_NETWORK "dfw-rehearsal"
 
 /*
  * The vport has the tags of a VM that it may be, but only for their denials. Its addresses are
@@ -23,11 +24,6 @@
 #define DOUBT_TAG    "dfw-doubt"
 #define DOUBT_OPEN   "yes"
 #define DOUBT_CLOSED "closed"
-
-/* An operator's answer to a doubt. The VM's host takes it out of the record once it has acted. */
-#define SETTLE_TAG  "dfw-settle"
-#define SETTLE_SAME "same"
-#define SETTLE_NEW  "new"
 
 static inline const char *vport_doubt(const struct policy_vport *vport)
 {

@@ -125,7 +125,7 @@ def spelled(device):
 
 
 # A NIC of a machine. `limited`: its manager limits the rate at which the machine sends.
-NIC = collections.namedtuple("NIC", "mac device limited")
+NIC = collections.namedtuple("NIC", "mac device limited id")
 
 
 class Platform:
@@ -144,7 +144,7 @@ class Platform:
             for vport in guest.get("vports", []):
                 if vport["macs"]:
                     found.append(NIC(vport["macs"][0].lower(), spelled(vport["dev"]),
-                                     vport["limited"]))
+                                     vport["limited"], vport["id"]))
         return found
 
     def propose(self, given=""):

@@ -27,6 +27,7 @@
 #define INVENTORY_COMMANDS(X) \
 	X(vm_list)            \
 	X(vm_show)            \
+	X(vm_settle)          \
 	X(vm_forget)          \
 	X(vm_import)          \
 	X(machine_add)        \

@@ -10,14 +10,17 @@
  * A guest that migrates between clusters is defined in both, perhaps under two numbers, and only
  * its MACs connect the two. Whoever owns a guest can choose a MAC. So the target takes a vport only
  * if the source has marked it as leaving. The source may keep the guest's configuration, which then
- * stays locked for good. So a stopped guest takes a vport only while it is new in its cluster.
+ * stays locked for good. So a stopped guest takes a vport only while it is new in its cluster. A
+ * restored copy is new too, and its original may be locked for another migration. So the guest
+ * must have the lock of a migration itself, or the source must have deleted its own.
  */
 #include "common/base/clock.h"
 #include "follow/core/vports.h"
 #include "libdfw/model/vports/vm.h"
 
-#define LEAVES	"out"
-#define ARRIVES "in"
+#define LEAVES	    "out"
+#define ARRIVES	    "in"
+#define DELETED_TAG "dfw-deleted" /* the vport waits for the target, and its guest is gone */
 /* The search for other clusters lists all vports, so a settled cluster repeats it only seldom. */
 #define SEARCH_NS (300 * SECOND_NS)
 #define FETCH_NS  (30 * SECOND_NS) /* how long a target may take to notice a stopped guest */
@@ -97,9 +100,19 @@ struct vport_info *clusters_find_vport(const struct vport_task *task,
 		return NULL;
 	if (has_begun || (wanted->migrates && task->runs))
 		return vport;
-	if (wanted->may_have_migrated && !vport->status.attached)
-		return vport;
-	return NULL;
+	if (!wanted->may_have_migrated || vport->status.attached)
+		return NULL;
+	return wanted->migrates || existing_tag(vport, DELETED_TAG) ? vport : NULL;
+}
+
+bool clusters_await_source(const struct vport_task *task)
+{
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const struct vport_index *elsewhere = vports_elsewhere(task->pass);
+	const struct vport_info *vport = dict_get(&elsewhere->by_mac, first_mac(&wanted->settings));
+
+	return is_marked(vport, LEAVES) && existing_is_foreign(elsewhere, vport) &&
+	       !vport->status.attached;
 }
 
 const struct vport_info *clusters_find_unmarked(const struct vport_task *task)
@@ -117,6 +130,16 @@ const struct vport_info *clusters_find_unmarked(const struct vport_task *task)
 	return NULL;
 }
 
+static void mark_deleted(struct vport_pass *pass, const struct vport_info *vport)
+{
+	struct vport_edit_arguments edit = {.target.name = vport->name};
+
+	edit.platform = arena_new(&pass->arena, struct platform_write, 1);
+	tags_add(&pass->arena, &edit.tag_changes, DELETED_TAG, "yes");
+	if (!existing_tag(vport, DELETED_TAG) && existing_change(pass, &edit) < 0)
+		failure_forget();
+}
+
 bool clusters_keep_for_target(struct vport_pass *pass, const struct vport_info *vport)
 {
 	struct follow *follow = pass->follow;
@@ -127,7 +150,10 @@ bool clusters_keep_for_target(struct vport_pass *pass, const struct vport_info *
 	until_ns = dict_ensure(&follow->vports.kept_for_target, vport->name, free);
 	if (!*until_ns)
 		*until_ns = monotonic_ns() + FETCH_NS;
-	return monotonic_ns() < *until_ns;
+	if (monotonic_ns() >= *until_ns)
+		return false;
+	mark_deleted(pass, vport);
+	return true;
 }
 
 bool clusters_guest_arrives(const struct vport_task *task)

@@ -78,6 +78,13 @@ ENUM_DECLARE(guest_place);
 	  .omit_empty = true)                                                                     \
 	F(optional_string, former_id, VIEWER, "its id until its migration has ended",             \
 	  .omit_empty = true)                                                                     \
+	F(optional_string, uuid, VIEWER, "its guest's SMBIOS UUID, if that is not its id",        \
+	  .omit_empty = true)                                                                     \
+	F(boolean, was_booted, VIEWER, "if it runs, it has not migrated here; see copies.c",      \
+	  .omit_empty = true)                                                                     \
+	F(boolean, rehearsed, VIEWER, "it is a copy's, in a rehearsal", .omit_empty = true)       \
+	F(optional_string, unmarked_bridge, VIEWER,                                               \
+	  "then its bridge, unless that is the rehearsal's", .omit_empty = true)                  \
 	F(optional_string, fault, VIEWER, "why it must be in quarantine", .omit_empty = true)
 RECORD_DECLARE(wanted_vport, WANTED_VPORT_FIELDS);
 
@@ -88,6 +95,10 @@ struct vlan_item_list *follow_vlans(struct arena *arena, const struct string_lis
 /* Returns the network of a bridge whose addresses have a meaning only on this host. */
 const char *follow_local_network(struct arena *arena, const char *bridge);
 #define FOLLOW_LOCAL_NETWORK "local/"
+/* Whether the value of the setting rehearsal=, which may be NULL, names this bridge. */
+bool follow_rehearses_on(const char *bridges, const char *bridge);
+/* Returns the NIC's id for a copy that has its original's id. `suffix` is NULL in a rehearsal. */
+const char *follow_copy_id(struct arena *arena, const char *id, const char *suffix);
 
 TYPE_DECLARE(followed_addresses, struct string_list);
 MAP_DECLARE(followed_addresses);

@@ -51,7 +51,7 @@ static struct vport_info *find_vport(const struct vport_task *task, const struct
 
 	if (!vport)
 		vport = clusters_find_vport(task, index);
-	if (vport)
+	if (vport || wanted->rehearsed)
 		return vport;
 	vport = dict_get(&index->by_mac, first_mac(&wanted->settings));
 	if (!vport || existing_tag(vport, FOLLOW_TAG))
@@ -73,7 +73,9 @@ static struct vport_info *find_predecessor(const struct vport_task *task)
 	if (!task->runs || !has_text(dev) || task->pass->follow->one_guest)
 		return NULL;
 	dict_for_each (vport, &task->pass->here->by_id)
-		if (vport->status.attached && streq(vport->status.settings.dev, dev) &&
+		if (vport->status.attached &&
+		    !(vport->status.held && task->nic->wanted.rehearsed) &&
+		    streq(vport->status.settings.dev, dev) &&
 		    !dict_has(&task->pass->nics, dict_key(vport)))
 			return vport;
 	return NULL;
@@ -107,6 +109,9 @@ const char *vport_task_choose_name(const struct vport_task *task)
 	const char *requested = task->nic->wanted.name;
 	char name[DFW_VPORT_NAME_LEN];
 
+	/* The original must find its own name free. */
+	if (task->nic->wanted.rehearsed && !task->nic->duplicate_since)
+		requested = arena_printf(task->arena, "copy-%.50s", requested);
 	snprintf(name, sizeof(name), "%s", requested);
 	for (unsigned int n = 2; name_is_taken(task->pass, name); n++)
 		snprintf(name, sizeof(name), "%.52s-%u", requested, n);
@@ -137,6 +142,20 @@ static bool is_local_container(const struct wanted_vport *wanted)
 	       strncmp(network, FOLLOW_LOCAL_NETWORK, strlen(FOLLOW_LOCAL_NETWORK)) == 0;
 }
 
+static bool is_doubtful(const struct vport_info *vport)
+{
+	return existing_tag(vport, DOUBT_TAG) != NULL;
+}
+
+/* Whether dfwd takes the vport's guest for a copy of this NIC's, to which it must then yield. */
+static bool is_copy_of(const struct vport_info *vport, const struct vport_task *task)
+{
+	const struct vm_record *record = vport->status.record;
+
+	return is_doubtful(vport) && record && record->original &&
+	       string_list_has(&record->original->vms, vport_task_vm_id(task));
+}
+
 /* Returns why the NIC must not have its MAC, or NULL. `own` is its vport on any host, or NULL.
  *
  * If two guests have the same MAC, the one whose vport had it first keeps it, unless that guest is
@@ -149,17 +168,17 @@ static const char *mac_fault(const struct vport_task *task, const struct vport_i
 	const bool has_mac_already = own && streq(existing_mac(own), mac);
 	const struct vport_info *holder;
 
-	if (!mac || is_local_container(&nic->wanted))
+	if (!mac || is_local_container(&nic->wanted) || nic->wanted.rehearsed)
 		return NULL;
 	if (nic->wanted.in_launcher && own && string_list_has(&own->status.settings.macs, mac))
 		return NULL;
 	if (has_mac_already && has_tap_of_duplicate(task, own))
 		return arena_printf(task->arena, "%s runs with its MAC %s", nic->same_mac->object,
 				    mac);
-	if (has_mac_already && (!nic->same_mac || own->status.attached))
+	if (has_mac_already && !is_doubtful(own) && (!nic->same_mac || own->status.attached))
 		return NULL;
 	holder = dict_get(&vports_elsewhere(task->pass)->by_mac, mac);
-	if (!holder || holder == own || launcher_succeeds(task, holder))
+	if (!holder || holder == own || launcher_succeeds(task, holder) || is_copy_of(holder, task))
 		return NULL;
 	if (!holder->status.attached && (has_mac_already || task->runs))
 		return NULL;
@@ -203,6 +222,13 @@ static void take_mac_from_stopped_nic(const struct vport_task *task)
 		return;
 	dev = holder->status.settings.dev;
 	may_leave_tap = has_borrowed_vport(task, holder) && device_is_guarded(pass->follow, dev);
+	if (task->nic->wanted.rehearsed && !may_leave_tap)
+		return;
+	if (is_copy_of(holder, task) && !device_is_found_by_mac(dev)) {
+		vport_release_addresses(task, holder);
+		failure_forget();
+		return;
+	}
 	if (!may_leave_tap && !existing_is_idle(pass->follow, holder))
 		return;
 	if (device_is_found_by_mac(dev)) {
@@ -284,6 +310,10 @@ static int check_and_write(struct vport_task *task, const struct vport_info *own
 
 	if (wanted.is_replaced)
 		return close_replaced(task);
+	if (task->nic->closed_for) {
+		take_mac_from_stopped_nic(task);
+		return copies_close(task);
+	}
 	if (wanted.standby_for && launcher_must_be_closed(task))
 		return vport_task_close(task);
 	wanted.settings.profile = profile_for_addresses(task, own);
@@ -519,6 +549,10 @@ static int provide_vport(struct vport_task *task)
 
 	if (remote)
 		return fetch_vport(task, remote);
+	if (!task->runs && wanted->may_have_migrated && clusters_await_source(task)) {
+		follow->vports.awaits_other_host = true;
+		return VPORT_NOT_NEEDED;
+	}
 	if (!task->runs && wanted->place == GUEST_ELSEWHERE)
 		return VPORT_NOT_NEEDED;
 	if (has_left(task))
@@ -579,9 +613,10 @@ static bool needs_rename(const struct vport_task *task)
 	const struct wanted_vport *wanted = &task->nic->wanted;
 
 	if (streq(wanted->name, task->vport->name) || wanted->place == GUEST_ELSEWHERE ||
-	    wanted->in_launcher)
+	    wanted->in_launcher || wanted->rehearsed)
 		return false;
-	if (task->vport->status.attached || existing_quarantine(task->vport) != NO_QUARANTINE)
+	if (task->vport->status.attached || existing_quarantine(task->vport) != NO_QUARANTINE ||
+	    is_doubtful(task->vport))
 		return false;
 	return vport_name_valid(wanted->name) && !name_is_taken(task->pass, wanted->name);
 }

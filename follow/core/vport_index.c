@@ -82,12 +82,21 @@ void vport_index_free(struct vport_index *index)
 	free(index);
 }
 
+/* A copy takes its MAC from nobody, and nobody takes it for the VM with that MAC. */
+static struct string_list indexed_macs(const struct vport_info *vport)
+{
+	if (existing_tag(vport, REHEARSAL_TAG))
+		return (struct string_list){};
+	return vport->status.settings.macs;
+}
+
 static void remove_from_index(struct vport_index *index, const struct vport_info *vport)
 {
+	const struct string_list macs = indexed_macs(vport);
 	const char *id = existing_id(index, vport);
 
 	dict_remove(&index->by_name, vport->name);
-	list_for_each (mac, &vport->status.settings.macs)
+	list_for_each (mac, &macs)
 		dict_remove(&index->by_mac, *mac);
 	if (!id)
 		return;
@@ -100,11 +109,12 @@ void vport_index_add(struct vport_index *index, struct vport_info *vport)
 	const enum quarantine_owner quarantine = existing_quarantine(vport);
 	const char *id = existing_id(index, vport);
 	const struct vport_info *before = dict_get(&index->by_name, vport->name);
+	const struct string_list macs = indexed_macs(vport);
 
 	if (before && streq(before->status.host, vport->status.host))
 		remove_from_index(index, before);
 	dict_put(&index->by_name, vport->name, vport);
-	list_for_each (mac, &vport->status.settings.macs)
+	list_for_each (mac, &macs)
 		dict_put(&index->by_mac, *mac, vport);
 	if (!id)
 		return;

@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Gives a vport the settings that the followed platform wants, or quarantines it if dfwd refuses
  * them. The follower lifts only the quarantines that it has imposed itself, never an operator's. */
+#include <inttypes.h>
+
 #include "ops/vports/quarantine.h"
 #include "libdfw/model/vports/vm.h"
 #include "common/base/hash.h"
@@ -30,6 +32,36 @@ static void set_tag(struct arena *arena, struct string_map *tags, const char *ke
 {
 	remove_tag(tags, key);
 	tags_add(arena, tags, key, value);
+}
+
+/* Only dfw says who a guest is. */
+static void mark_identity(const struct vport_task *task, struct string_map *tags)
+{
+	static const char *const keys[] = {UUID_TAG, OWNERS_TAG, ORIGINAL_TAG, REHEARSAL_TAG,
+					   DOUBT_TAG};
+	const struct wanted_vport *wanted = &task->nic->wanted;
+	const char *owners = wanted->owners;
+
+	for (size_t i = 0; i < ARRAY_SIZE(keys); i++)
+		remove_tag(tags, keys[i]);
+	if (wanted->uuid)
+		tags_add(task->arena, tags, UUID_TAG, wanted->uuid);
+	if (owners && wanted->settings.tags &&
+	    string_map_get(wanted->settings.tags, FOLLOW_OWNED_TAG))
+		tags_add(task->arena, tags, OWNERS_TAG,
+			 arena_printf(task->arena, "%016" PRIx64,
+				      hash_bytes(0, owners, strlen(owners))));
+}
+
+const char *vport_task_vm_id(const struct vport_task *task)
+{
+	struct vport_update settings = {.tags = arena_new(task->arena, struct string_map, 1)};
+	vport_vm_id_storage id = "";
+
+	vm_id_of_nic(task->pass->follow->reader->name, task->nic->wanted.id, launcher_vm(task), id);
+	settings.vm_id = arena_strdup(task->arena, id);
+	clusters_mark(task, &settings);
+	return settings.vm_id;
 }
 
 /* Sets *out to the given settings in the canonical form that dfwd reports, and adds the tags that
@@ -72,8 +104,11 @@ static int normalise(const struct vport_task *task, const struct vport_update *g
 	remove_tag(out->tags, FOLLOW_CLUSTER_TAG);
 	remove_tag(out->tags, FOLLOW_MIGRATION_TAG);
 	clusters_mark(task, out);
+	mark_identity(task, out->tags);
+	copies_mark(task, out);
 	out->vm = task->nic->wanted.settings.vm;
-	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev))
+	if (first_mac(out) && out->dev && device_is_found_by_mac(out->dev) &&
+	    !task->nic->wanted.rehearsed)
 		out->dev = "";
 	return 0;
 }
@@ -120,7 +155,9 @@ static bool is_written(struct arena *arena, const struct vport_update *settings,
 	const char *key;
 	json_t *value;
 
-	/* dfwd preserves the host and quarantine tags, whatever tags are set. */
+	/* dfwd gives these tags, whatever tags are set. */
+	json_object_del(json_object_get(current, "tags"), DOUBT_TAG);
+	json_object_del(json_object_get(current, "tags"), ORIGINAL_TAG);
 	json_object_del(json_object_get(current, "tags"), POLICY_HOST);
 	json_object_del(json_object_get(current, "tags"), POLICY_QUARANTINE);
 	json_object_foreach (wanted, key, value) {
@@ -175,7 +212,7 @@ static struct vport_edit_arguments request_of(const struct vport_task *task,
 	if (task->vport)
 		edit = (struct vport_edit_arguments){.target.name = task->vport->name};
 	/* The ids of these guests are never given to others, but their MACs change. */
-	platform->has_lasting_id = wanted->in_launcher || wanted->ifindex ||
+	platform->has_lasting_id = wanted->in_launcher || (wanted->ifindex && !wanted->rehearsed) ||
 				   task->pass->follow->reader->has_lasting_ids;
 	if (!platform->has_lasting_id)
 		strings_extend(task->arena, &platform->macs,
@@ -323,6 +360,9 @@ static int write_quarantine(const struct vport_task *task, const struct vport_up
 	struct string_list none = {};
 	int r;
 
+	if (task->nic->wanted.rehearsed)
+		settings.networks = task->nic->wanted.settings.networks;
+
 	/* An empty list means that the vport gives up its MAC, as to a restored copy of its guest.
 	 * Release the addresses too, since the copy needs them. */
 	if (given->macs && given->macs->nr == 0) {
@@ -353,7 +393,8 @@ int vport_task_close(const struct vport_task *task)
 
 int vport_release_addresses(const struct vport_task *task, struct vport_info *vport)
 {
-	const struct nic nic = {.wanted.id = existing_id(task->pass->here, vport)};
+	const struct nic nic = {.wanted.id = existing_id(task->pass->here, vport),
+				.wanted.uuid = existing_tag(vport, UUID_TAG)};
 	const struct vport_task other = {
 		.pass = task->pass, .arena = task->arena, .nic = &nic, .vport = vport};
 	struct string_list none = {};

@@ -43,6 +43,8 @@ static void find_same_macs(struct vport_pass *pass)
 	_cleanup_dict_ struct nic_dict by_mac = {};
 
 	dict_for_each (nic, &pass->nics) {
+		if (nic->wanted.rehearsed)
+			continue;
 		if (is_left_copy(pass, nic))
 			string_set_add(&copied, dict_key(nic));
 		else
@@ -347,8 +349,9 @@ static int reconcile_from_list(struct vport_pass *pass)
 		failure_forget();
 	clusters_choose_ids(pass);
 	arrivals_update(pass);
-	find_same_macs(pass);
 	guest_addresses_assign(pass);
+	copies_assign(pass);
+	find_same_macs(pass);
 	/* Deletions come first, since other vports may need the addresses. */
 	if (!follow->one_guest)
 		deleted = delete_unwanted(pass);

@@ -10,6 +10,7 @@
 
 #include "libdfw/model/vports/vport.h"
 #include "follow/core/loop.h"
+#include "policy/identity_tags.h"
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
 
@@ -42,6 +43,8 @@ struct nic {
 	const struct nic *same_mac; /* another NIC that has its MAC, or NULL */
 	const char *ip_owner;	    /* the value of IP_OWNER_TAG, or NULL */
 	const char *warning;	    /* about its guest, or NULL */
+	const char *closed_for;	    /* why a copy must pass nothing at all, or NULL */
+	time_t duplicate_since;	    /* when it was found to be a duplicate; 0: it is none */
 };
 
 struct nic_dict {
@@ -120,6 +123,15 @@ const char *guest_of_id(const char *id, char guest[SPEC_TAG_BYTES]);
 /* Whether the vport is that of a guest in another cluster of the platform. */
 bool existing_is_foreign(const struct vport_index *index, const struct vport_info *vport);
 
+/* ---- copies.c -------------------------------------------------------------------------------- */
+
+/* Sets the NICs of rehearsals and of duplicates apart. Needs pass->here. */
+void copies_assign(struct vport_pass *pass);
+/* Gives the settings of a copy its tags and the id of its VM. */
+void copies_mark(const struct vport_task *task, struct vport_update *settings);
+/* Closes the vport of a NIC that has `closed_for`. Returns fail(), as vport_task_write(). */
+[[nodiscard]] int copies_close(const struct vport_task *task);
+
 /* ---- clusters.c ------------------------------------------------------------------------------ */
 
 /* Decides whether the ids of this host's VMs name their cluster. */
@@ -130,6 +142,8 @@ void clusters_mark(const struct vport_task *task, struct vport_update *settings)
 /* Returns the vport of another cluster that migrates here for this NIC, or NULL. */
 struct vport_info *clusters_find_vport(const struct vport_task *task,
 				       const struct vport_index *index);
+/* Whether another cluster's stopped guest with the NIC's MAC migrates, and so may be this one. */
+bool clusters_await_source(const struct vport_task *task);
 /* Whether a guest that is defined here is only arriving. task->vport must be set. */
 bool clusters_guest_arrives(const struct vport_task *task);
 /* Returns the vport of another cluster that has an arriving guest's MAC, and is in use. Its host
@@ -223,6 +237,8 @@ bool device_is_found_by_mac(const char *dev);
 int vport_task_write(const struct vport_task *task, const struct wanted_vport *wanted);
 /* Quarantines the task's vport, without the NIC's MAC and addresses. Returns 0 or fail(). */
 int vport_task_close(const struct vport_task *task);
+/* Returns the id of the NIC's VM. */
+const char *vport_task_vm_id(const struct vport_task *task);
 /* Removes the MACs and addresses of another vport, and quarantines it. Returns 0 or fail(). */
 int vport_release_addresses(const struct vport_task *task, struct vport_info *vport);
 

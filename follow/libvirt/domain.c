@@ -151,6 +151,7 @@ struct domain_reader {
 	const struct libvirt_host *host;
 	struct follow_object *object;
 	enum guest_place place;
+	bool has_migrated;
 	struct string_set ids;	 /* ids of the NICs read so far */
 	struct string_list macs; /* of all their interfaces */
 
@@ -245,6 +246,23 @@ static bool guard_interface(struct domain_reader *reader, const struct xml_eleme
 				   streq(type_of(interface), "ethernet"));
 }
 
+/* Sets the NIC apart if its domain, its bridge or its network is marked for a rehearsal. */
+static void mark_rehearsal(const struct domain_reader *reader, const struct xml_element *interface,
+			   struct wanted_vport *vport)
+{
+	const char *bridge = xml_attribute(actual_child(interface, "source"), "bridge");
+	const char *network = xml_attribute(xml_child(interface, "source"), "network");
+	const bool is_on_marked = follow_rehearses_on(reader->host->rehearsal, bridge) ||
+				  follow_rehearses_on(reader->host->rehearsal, network);
+
+	if (!is_on_marked && !streq(xml_attribute(reader->metadata, "rehearsal"), "yes"))
+		return;
+	vport->rehearsed = true;
+	vport->id = follow_copy_id(reader->arena, vport->id, NULL);
+	if (!is_on_marked)
+		vport->unmarked_bridge = string_or(bridge, "");
+}
+
 static void read_interface(struct domain_reader *reader, const struct xml_element *interface,
 			   unsigned int nic)
 {
@@ -264,9 +282,8 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 	} else if (mac) {
 		struct vport_update settings = read_settings(reader, interface, mac);
 		const bool has_own_ips = metadata_of(reader, mac) != reader->metadata;
+		struct wanted_vport vport;
 
-		if (reader->object->ips.nr > 0 && !has_own_ips && !reader->object->first_nic)
-			reader->object->first_nic = id;
 		if (!is_guarded && !reader->host->has_hook)
 			strings_add(arena, &reader->object->warnings,
 				    arena_printf(arena,
@@ -274,15 +291,20 @@ static void read_interface(struct domain_reader *reader, const struct xml_elemen
 						 "vport: install the hook",
 						 mac));
 		settings.vm = guest_vm_name(arena, reader->name);
-		*list_push(arena, &reader->object->vports) = (struct wanted_vport){
+		vport = (struct wanted_vport){
 			.id = id,
 			.name = nic_vport_name(arena, reader->name, nic),
 			.place = reader->place,
 			.settings = settings,
 			.has_own_ips = has_own_ips,
+			.was_booted = !reader->has_migrated,
 			.limited =
 				xml_child(actual_child(interface, "bandwidth"), "outbound") != NULL,
 		};
+		mark_rehearsal(reader, interface, &vport);
+		if (reader->object->ips.nr > 0 && !has_own_ips && !reader->object->first_nic)
+			reader->object->first_nic = vport.id;
+		*list_push(arena, &reader->object->vports) = vport;
 	}
 }
 
@@ -373,7 +395,11 @@ static void check_metadata(struct domain_reader *reader, const struct xml_elemen
 	reader->metadata = domain_metadata(domain);
 	if (!reader->metadata || is_exempt(domain))
 		return;
-	check_attributes(reader, reader->metadata, "enforce " SETTINGS);
+	check_attributes(reader, reader->metadata, "enforce rehearsal " SETTINGS);
+	if (!word_listed("yes no", string_or(xml_attribute(reader->metadata, "rehearsal"), "no")))
+		warn_once(reader,
+			  "its metadata has a rehearsal= that is neither 'yes' nor 'no', and "
+			  "has no effect");
 	xml_for_each_child (element, reader->metadata) {
 		const char *mac = string_or(xml_attribute(element, "mac"), "");
 
@@ -411,6 +437,8 @@ struct follow_object *libvirt_domain(struct arena *arena, const struct libvirt_h
 		return NULL;
 	if (streq(xml_attribute(find_top(status, "job"), "async"), "migration in"))
 		reader.place = GUEST_ELSEWHERE;
+	reader.has_migrated = word_listed("migrated migration post-copy",
+					  xml_attribute(xml_child(status, "domstatus"), "reason"));
 	read_domain(&reader, running);
 	/* Also create vports for NICs that are only in the persistent definition, so they are ready
 	 * in advance. */

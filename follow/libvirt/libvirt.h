@@ -11,7 +11,8 @@
 
 /* What all domains of a host have in common. */
 struct libvirt_host {
-	const char *profile; /* the vport profile for NICs whose metadata specifies none */
+	const char *profile;   /* the vport profile for NICs whose metadata specifies none */
+	const char *rehearsal; /* the bridges and networks of a rehearsal, or NULL */
 	/* Isolated and NAT networks, whose addresses are local to this host. These sorted maps give
 	 * dfw's name for each, by its libvirt name and by its bridge. */
 	struct string_map local_by_name;

@@ -47,6 +47,7 @@ static int libvirt_open(struct follow *follow, void **state)
 	*state = libvirt;
 	libvirt->domains.changed = true; /* a host without domains needs its guard, too */
 	libvirt->host.profile = follow_setting(follow, "profile", "default");
+	libvirt->host.rehearsal = follow_setting(follow, "rehearsal", NULL);
 	libvirt->inotify = inotify_init1(IN_NONBLOCK | IN_CLOEXEC);
 	follow_wake_on(follow, libvirt->inotify);
 	for (size_t i = 0; i < LIBVIRT_FOLDERS; i++) {
@@ -97,7 +98,8 @@ static int read_networks(struct libvirt *libvirt)
 	if (r < 0 || !libvirt->networks.changed)
 		return r;
 	arena_free(&libvirt->host_arena);
-	libvirt->host = (struct libvirt_host){.profile = libvirt->host.profile};
+	libvirt->host = (struct libvirt_host){.profile = libvirt->host.profile,
+					      .rehearsal = libvirt->host.rehearsal};
 	dict_for_each (file, &libvirt->networks.by_path)
 		libvirt_network(&libvirt->host_arena, &libvirt->host, file->text);
 	libvirt->host_version++;
@@ -271,7 +273,8 @@ static int libvirt_read(struct follow *follow, void *state)
 	return 0;
 }
 
-/* libvirt gives its hook the XML on standard input. The domain has no file yet. */
+/* libvirt gives its hook the XML on standard input. The domain has no file yet. The hook calls the
+ * guest "arriving" if it has run before. */
 static int libvirt_guest(struct follow *follow, void *state, const char *guest)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -287,6 +290,8 @@ static int libvirt_guest(struct follow *follow, void *state, const char *guest)
 	object = libvirt_domain(&arena, &libvirt->host, xml, NULL);
 	if (!object || strlen(xml) != bytes)
 		return fail(-EINVAL, "standard input has no XML of a domain");
+	list_for_each (vport, &object->vports)
+		vport->was_booted = !streq(guest, "arriving");
 	follow_put(follow, guest, object);
 	return 0;
 }
@@ -322,7 +327,7 @@ static int libvirt_setup(struct follow *follow, void *state)
 
 const struct follow_reader libvirt_follower = {
 	.name = "libvirt",
-	.settings = "etc run profile",
+	.settings = "etc run profile rehearsal",
 	.open = libvirt_open,
 	.read = libvirt_read,
 	.close = libvirt_close,

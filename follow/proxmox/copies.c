@@ -83,7 +83,7 @@ static void add_nic(struct copy_search *search, const struct wanted_vport *nic)
 	const struct holder holder = {
 		nic, pve_network_zone(search->arena, strings_first(nic->settings.networks))};
 
-	if (dict_has(&search->sdn->separate, holder.zone))
+	if (dict_has(&search->sdn->separate, holder.zone) || nic->rehearsed)
 		return;
 	for (size_t i = 0; i < ARRAY_SIZE(lists); i++)
 		for (size_t k = 0; k < strings_size(lists[i]); k++)

@@ -6,10 +6,12 @@
 
 #include "common/base/addr.h"
 #include "common/base/word_list.h"
+#include "libdfw/model/vports/identity.h"
 #include "libdfw/model/vports/vport.h"
 #include "follow/proxmox/pve.h"
 #include "import/netdb_names.h"
 #include "policy/analyse/tenant_values.h"
+#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 #include "common/system/device_name.h"
 #include "common/system/sandbox.h"
@@ -420,6 +422,31 @@ static bool add_nic_rules(const struct guest_reader *reader, struct wanted_vport
 	return !options.filtered;
 }
 
+static bool has_rehearsal_tag(const struct guest_reader *reader)
+{
+	char *rest = arena_lower(reader->arena, string_or(setting(reader, "tags"), ""));
+
+	while (rest)
+		if (streq(strsep(&rest, ";, "), REHEARSAL_TAG))
+			return true;
+	return false;
+}
+
+/* Sets the NIC apart if its guest, its bridge or its VLAN there is marked for a rehearsal. */
+static void mark_rehearsal(const struct guest_reader *reader, const char *net,
+			   struct wanted_vport *vport)
+{
+	const char *bridge = option(reader, net, "bridge"), *marked = reader->cluster->rehearsal;
+	const char *vlan = arena_printf(reader->arena, "%s.%s", bridge, option(reader, net, "tag"));
+
+	vport->rehearsed = follow_rehearses_on(marked, bridge) || follow_rehearses_on(marked, vlan);
+	if (vport->rehearsed || !has_rehearsal_tag(reader))
+		return;
+	vport->rehearsed = true;
+	vport->unmarked_bridge =
+		arena_strdup(reader->arena, device_name_valid(bridge) ? bridge : "");
+}
+
 /* `net` is the NIC's line in the configuration. */
 static void add_nic(const struct guest_reader *reader, unsigned int nic, const char *net)
 {
@@ -446,6 +473,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.id = arena_printf(arena, "%s.net%u", guest->id, nic),
 		.name = nic_vport_name(arena, name, nic),
 		.fault = tags.fault,
+		.uuid = identity_uuid(arena, option(reader, setting(reader, "smbios1"), "uuid")),
 		.limited = strtod(option(reader, net, "rate"), NULL) > 0,
 		/* Proxmox VE allows two owners to choose the same address. */
 		.ips_optional = !cluster->only_ipam,
@@ -460,6 +488,7 @@ static void add_nic(const struct guest_reader *reader, unsigned int nic, const c
 		.settings.vm = guest_vm_name(arena, name),
 		.settings.profile = cluster->profile,
 	};
+	mark_rehearsal(reader, net, &vport);
 	if (cluster->only_ipam)
 		tags_add(arena, vport.settings.tags, PVE_IPAM_TAG, "yes");
 	if (cluster->distrusts_owners && guest->owners)

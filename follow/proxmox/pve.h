@@ -74,10 +74,11 @@ struct pve_tag_access {
 
 /* The files that concern all guests and nodes. */
 struct pve_cluster {
-	const char *node;    /* the name of this node */
-	const char *rules;   /* cluster.fw; NULL: rules are not followed */
-	const char *profile; /* the profile of all vports if rules are not followed */
-	bool filters_node;   /* create vports that filter this node's own traffic */
+	const char *node;      /* the name of this node */
+	const char *rules;     /* cluster.fw; NULL: rules are not followed */
+	const char *rehearsal; /* the bridges of a rehearsal, or NULL */
+	const char *profile;   /* the profile of all vports if rules are not followed */
+	bool filters_node;     /* create vports that filter this node's own traffic */
 	bool only_ipam; /* a NIC has, and sends from, only the addresses that the IPAM assigns */
 	bool distrusts_owners; /* guests have owners, and the operator has not said to trust them */
 	const struct pve_sdn *sdn;

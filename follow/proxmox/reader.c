@@ -347,6 +347,7 @@ static int begin_pass(struct pass *pass)
 		return fail(-EFBIG, "cluster.fw is too long");
 
 	cluster->profile = follow_setting(pve->follow, "profile", "default");
+	cluster->rehearsal = follow_setting(pve->follow, "rehearsal", NULL);
 	cluster->filters_node = streq(rules, "all");
 	cluster->only_ipam = streq(follow_setting(pve->follow, "addresses", "all"), "ipam");
 	cluster->corosync = text_of(pass, "corosync.conf");
@@ -856,8 +857,9 @@ static const struct platform_firewall own_firewall = {
 
 const struct follow_reader proxmox_follower = {
 	.name = "proxmox",
-	.settings = "folder node rules profile max-nics max-pool-guests addresses inspector "
-		    "separate-zones",
+	.settings =
+		"folder node rules profile rehearsal max-nics max-pool-guests addresses inspector "
+		"separate-zones",
 	.same_on_all_hosts = true,
 	.open = pve_open,
 	.read = pve_read,

@@ -4,6 +4,7 @@
 
 #include "libdfw/store/facts.h"
 #include "common/base/log.h"
+#include "libdfw/model/vports/vm_identity.h"
 
 /* The column `unsent` has a serial number, 0, or this. */
 #define REFUSED		   (-1)
@@ -114,7 +115,13 @@ static void list_index_keys(const struct facts *facts, struct string_set *keys)
 	const struct string_map macs = facts_below(&arena, facts, FACT_MAC);
 	const uint32_t since = vm_record_of_facts(&arena, facts, NULL).since;
 	const char *machine = facts_value(facts, FACT_MACHINE);
+	const struct identity vm = identity_of_facts(&arena, facts, NULL);
 
+	if (vm.id && vm.uuid)
+		string_set_add(keys, arena_printf(&arena, INDEX_VM_UUID "%s", vm.uuid));
+	list_for_each (mac, &vm.macs)
+		if (vm.id)
+			string_set_add(keys, arena_printf(&arena, INDEX_VM_MAC "%s", *mac));
 	if (machine)
 		string_set_add(keys, arena_printf(&arena, INDEX_MACHINE "%s", machine));
 	list_for_each (mac, &macs)
@@ -153,6 +160,20 @@ static void update_index(struct db *db, const char *id, const struct facts *fact
 		       DB_TEXT(id));
 	dict_for_each_key (key, &missing)
 		db_run(db, "INSERT INTO inventory_keys VALUES (?, ?)", DB_TEXT(key), DB_TEXT(id));
+}
+
+int saved_facts_reindex(struct db *db)
+{
+	_cleanup_query_ struct db_query query = saved_facts_all(db);
+
+	for (;;) {
+		_cleanup_arena_ struct arena arena = {};
+		struct facts facts;
+
+		if (!saved_facts_next(&query, &arena, &facts))
+			return query.error;
+		update_index(db, facts.items[0].record, &facts);
+	}
 }
 
 static bool has_unlogged(const struct facts *facts)

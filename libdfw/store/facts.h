@@ -18,6 +18,8 @@
 #define INDEX_NIC     "n " /* a VM's id, a space and a NIC's key */
 #define INDEX_SINCE   "s " /* a VM's id, a space and the record's first version in 10 digits */
 #define INDEX_VM_NAME "v "
+#define INDEX_VM_UUID "b " /* a VM's SMBIOS UUID */
+#define INDEX_VM_MAC  "h " /* a MAC of a VM */
 #define INDEX_MACHINE "m " /* its name */
 #define INDEX_MAC     "a " /* a MAC of a machine */
 #define INDEX_PLAIN   "p " /* a host without the operator role that has written a fact */
@@ -49,6 +51,9 @@ int64_t saved_facts_count(struct db *db);
 int64_t saved_facts_bytes(struct db *db, const char *key);
 /* Replaces a record by merged facts. A `serial` other than 0 marks it as unsent. */
 void saved_facts_put(struct db *db, const char *id, const struct facts *facts, int64_t serial);
+
+/* Makes the index of all records anew. Returns 0 or an error of <db.h>. */
+[[nodiscard]] int saved_facts_reindex(struct db *db);
 
 /* ---- Writing --------------------------------------------------------------------------------- */
 

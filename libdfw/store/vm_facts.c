@@ -1,7 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Binds VMs to their records in the inventory, and turns changes of vports into facts. */
 #include "libdfw/store/vm_facts.h"
+#include "libdfw/model/vports/quarantine.h"
+#include "libdfw/model/vports/vm_identity.h"
 #include "libdfw/store/vports.h"
+#include "policy/identity_tags.h"
 
 #define BOUND_IDS_MAX 8 /* a VM gets another with each move to another cluster of its platform */
 
@@ -22,24 +25,28 @@ struct recorded_nic recorded_nic_of(struct arena *arena, const struct vport_spec
 	return nic;
 }
 
+void vm_facts_add_record(struct db *db, struct arena *arena, struct vm_facts *found, const char *id)
+{
+	struct facts facts;
+
+	if (string_list_has(&found->ids, id) || string_list_has(&found->borrowed, id))
+		return;
+	*list_push(arena, &found->ids) = id;
+	facts = saved_facts(db, arena, id);
+	/* What one record has forgotten is nothing to the other. */
+	list_for_each (fact, &facts)
+		if (!streq(fact->key, FACT_CLEARS))
+			*list_push(arena, &found->facts) = *fact;
+	if (found->ids.nr > 1)
+		facts_merge(&found->facts);
+}
+
 void vm_facts_add(struct db *db, struct arena *arena, struct vm_facts *found, const char *key)
 {
 	const struct string_list ids = saved_facts_find(db, arena, key, VM_RECORDS_MAX);
 
-	list_for_each (id, &ids) {
-		struct facts facts;
-
-		if (string_list_has(&found->ids, *id))
-			continue;
-		*list_push(arena, &found->ids) = *id;
-		facts = saved_facts(db, arena, *id);
-		/* What one record has forgotten is nothing to the other. */
-		list_for_each (fact, &facts)
-			if (!streq(fact->key, FACT_CLEARS))
-				*list_push(arena, &found->facts) = *fact;
-		if (found->ids.nr > 1)
-			facts_merge(&found->facts);
-	}
+	list_for_each (id, &ids)
+		vm_facts_add_record(db, arena, found, *id);
 }
 
 void vm_facts_add_nics(struct db *db, struct arena *arena, struct vm_facts *found,
@@ -55,6 +62,8 @@ struct vm_facts vm_facts_of(struct db *db, struct arena *arena, const struct rec
 	const char *vm_id = nic->nic.vm_id;
 	struct vm_facts found = {};
 
+	if (nic->record.original)
+		found.borrowed = nic->record.original->records;
 	vm_facts_add_nics(db, arena, &found, vm_id, &nic->keys);
 	if (nic->record.since)
 		vm_facts_add(db, arena, &found,
@@ -263,16 +272,40 @@ static struct fact make_stamp(const struct vm_write *write, enum vm_facts_source
 	return stamp;
 }
 
+const char *vm_facts_begin_record(struct fact_writer *writer, const char *vm_id,
+				  const char *nic_key)
+{
+	return fact_writer_new_id(writer, arena_printf(writer->arena, "%s %s", vm_id, nic_key));
+}
+
 static void begin_record(struct vm_write *write)
 {
-	const char *binding =
-		arena_printf(write->arena, "%s %s", write->nic.nic.vm_id, write->nic.keys.items[0]);
-	const char *id = fact_writer_new_id(write->writer, binding);
+	const struct vm_original *doubt = write->nic.record.original;
+	const char *id = vm_facts_begin_record(write->writer, write->nic.nic.vm_id,
+					       write->nic.keys.items[0]);
 
 	/* A change may have crossed with `vm forget`. */
 	if (saved_facts(write->writer->db, write->arena, id).nr)
 		write_clearing(write, "");
+	/* Otherwise the record would say that an operator has settled the doubt. */
+	if (doubt)
+		write_value(write, FACT_DOUBT, "",
+			    arena_printf(write->arena, "%s,",
+					 strings_joined(write->arena, &doubt->records, ",")));
 	*list_push(write->arena, &write->found.ids) = id;
+}
+
+/* A vport that its follower has closed may lack the tags, so nothing is removed for want of one. */
+static void write_identity(struct vm_write *write, const struct vport_spec *spec)
+{
+	const char *uuid = tags_get(spec->tags, spec->nr_tags, UUID_TAG);
+
+	if (uuid)
+		write_value(write, FACT_VM_UUID, "", uuid);
+	if (vm_record_derivation(spec) == DERIVE_ALL)
+		write_value(write, FACT_VM_OWNERS, "", identity_of_spec(write->arena, spec).owners);
+	if (write->before && write->before->record.original && !write->nic.record.original)
+		write_value(write, FACT_DOUBT, "", NULL);
 }
 
 void vm_facts_write(struct fact_writer *writer, const struct vport_spec *before,
@@ -283,10 +316,11 @@ void vm_facts_write(struct fact_writer *writer, const struct vport_spec *before,
 	struct recorded_nic previous;
 	const char *bound, *key;
 
-	if (!spec_has_vm_facts(spec))
+	if (!spec_has_vm_facts(spec) || spec_is_rehearsed(spec))
 		return;
 	write.nic = recorded_nic_of(&arena, spec);
-	if (!vm_record_is_used(&write.nic.record))
+	if (!vm_record_is_used(&write.nic.record) && source != FROM_QUARANTINE &&
+	    !quarantine_tag_lasts(spec_quarantine_tag(spec)))
 		return;
 	if (before) {
 		previous = recorded_nic_of(&arena, before);
@@ -305,16 +339,29 @@ void vm_facts_write(struct fact_writer *writer, const struct vport_spec *before,
 		bind_vm(&write);
 	if (!bound)
 		bind_nic(&write, key);
+	write_identity(&write, spec);
 	if (!write.found.ids.nr)
 		begin_record(&write);
 	list_for_each (id, &write.found.ids)
 		fact_writer_put(writer, *id, &write.values, make_stamp(&write, source, plain));
 }
 
+bool vm_facts_have_nic(struct arena *arena, const struct facts *facts,
+		       const struct recorded_nic *nic)
+{
+	const struct vm_original *original = nic->record.original;
+	const uint32_t since = vm_record_of_facts(arena, facts, NULL).since;
+
+	if (!facts_value(facts, arena_printf(arena, FACT_BOUND_ID "%s", nic->nic.vm_id)))
+		return false;
+	if (original && string_list_has(&original->records, facts->items[0].record))
+		return false;
+	return nic_key_bound(facts, &nic->keys) || (since && nic->record.since == since);
+}
+
 struct vm_nics vm_facts_vports(struct db *db, struct arena *arena, const struct facts *facts)
 {
 	const struct string_map ids = facts_below(arena, facts, FACT_BOUND_ID);
-	const uint32_t since = vm_record_of_facts(arena, facts, NULL).since;
 	_cleanup_selection_ struct vport_selection selection = {};
 	_cleanup_cursor_ struct vport_cursor cursor = {};
 	struct vm_nics nics = {};
@@ -326,12 +373,11 @@ struct vm_nics vm_facts_vports(struct db *db, struct arena *arena, const struct 
 		struct recorded_nic nic = recorded_nic_of(arena, cursor.spec);
 
 		if (!spec_has_vm_facts(cursor.spec) || cursor.by_pattern ||
-		    cursor.liveness == LIVENESS_ENDED || cursor.spec->arriving ||
-		    !string_map_get(&ids, nic.nic.vm_id))
+		    cursor.liveness == LIVENESS_ENDED || cursor.spec->arriving)
 			continue;
 		if (cursor.host)
 			nic.nic.host = arena_strdup(arena, cursor.host);
-		if (nic_key_bound(facts, &nic.keys) || (since && nic.record.since == since))
+		if (vm_facts_have_nic(arena, facts, &nic))
 			*list_push(arena, &nics) = nic.nic;
 	}
 	return nics;

@@ -21,7 +21,8 @@ struct recorded_nic {
  * other have made one each, by different NICs. They then count as one. */
 struct vm_facts {
 	struct string_list ids;
-	struct facts facts; /* merged */
+	struct facts facts;	     /* merged */
+	struct string_list borrowed; /* the records of its originals, which are never its own */
 };
 
 /* Whether the vport is a NIC of a VM. A host's own vport is not, and neither is that of a pattern,
@@ -30,6 +31,9 @@ bool spec_has_vm_facts(const struct vport_spec *spec);
 /* Describes such a vport. */
 struct recorded_nic recorded_nic_of(struct arena *arena, const struct vport_spec *spec);
 
+/* Adds the record with this id. */
+void vm_facts_add_record(struct db *db, struct arena *arena, struct vm_facts *found,
+			 const char *id);
 /* Adds the records with this key of the index. */
 void vm_facts_add(struct db *db, struct arena *arena, struct vm_facts *found, const char *key);
 /* Adds the records to which this VM is bound by one of these NICs. */
@@ -50,6 +54,7 @@ enum vm_facts_source {
 	/* A vport that this host saves. It changes the settings only if its record is as new as the
 	 * inventory's, so that nothing returns from a host that was away. */
 	FROM_VPORT,
+	FROM_QUARANTINE,  /* like FROM_VPORT, but even a VM without settings gets a record */
 	FROM_COMMAND,	  /* an operator's change, whatever the versions */
 	FROM_RELEASE_0_8, /* like FROM_VPORT, but its record replaces all older settings */
 };
@@ -60,6 +65,13 @@ enum vm_facts_source {
 void vm_facts_write(struct fact_writer *writer, const struct vport_spec *before,
 		    const struct vport_spec *spec, enum vm_facts_source source, bool plain);
 
+/* Returns the id for a new record of the VM that has this NIC. */
+const char *vm_facts_begin_record(struct fact_writer *writer, const char *vm_id,
+				  const char *nic_key);
+
+/* Whether a NIC is bound to a merged record. */
+bool vm_facts_have_nic(struct arena *arena, const struct facts *facts,
+		       const struct recorded_nic *nic);
 /* Lists the vports of all hosts that are bound to a merged record. */
 struct vm_nics vm_facts_vports(struct db *db, struct arena *arena, const struct facts *facts);
 

@@ -146,14 +146,21 @@ static int list_by_macs(struct enforcer *enforcer, const struct vport_spec *spec
 	return r;
 }
 
+struct tap_search {
+	const struct vports *vports;
+	struct vport_spec *spec;
+};
+
+/* The tap of a copy shows the MAC of its original. */
 static void find_tap(const struct link_event *link, void *data)
 {
-	struct vport_spec *spec = data;
+	const struct tap_search *search = data;
+	const struct vport *holder = vports_find_ifindex(search->vports, link->ifindex);
 
-	if (!spec_is_tap(spec, link))
+	if (!spec_is_tap(search->spec, link) || (holder && spec_is_rehearsed(holder->spec)))
 		return;
-	strcpy(spec->dev, link->name);
-	spec->found = true;
+	strcpy(search->spec->dev, link->name);
+	search->spec->found = true;
 }
 
 int device_find(struct enforcer *enforcer, struct vport_spec *spec)
@@ -166,7 +173,7 @@ int device_find(struct enforcer *enforcer, struct vport_spec *spec)
 		return fail(-EINVAL, "a vport needs the MAC of its VM, or the name of its device");
 	if (!spec->nr_macs || (spec_names_device(spec) && links_index(spec->dev)))
 		return 0;
-	r = list_by_macs(enforcer, spec, find_tap, spec);
+	r = list_by_macs(enforcer, spec, find_tap, &(struct tap_search){enforcer->vports, spec});
 	if (r < 0)
 		return fail_errno(r, "cannot list the devices");
 	return 0;

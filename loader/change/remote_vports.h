@@ -42,7 +42,8 @@ int remote_vports_give(struct vport_editor *editor, struct vport *vport, const c
 		       struct policy_errors *errors);
 
 /* Removes a local vport. If the remote list has it as a duplicate of this host, that entry is
- * removed too, to free the name. Another host's vport of the same uuid stays. Returns as vport_del does. */
+ * removed too, to free the name. Another host's vport of the same uuid stays. Returns as
+ * vport_del does. */
 int remote_vports_end(struct vport_editor *editor, struct vport *vport,
 		      struct policy_errors *errors);
 

@@ -6,6 +6,8 @@
 #include "libdfw/store/state_db.h"
 #include "loader/change/vms.h"
 #include "loader/state/vports.h"
+#include "loader/vms/vm_derive.h"
+#include "loader/vms/vm_settle.h"
 #include "ops/rpc/instance.h"
 
 /* For so long, the end of a quarantine waits for a beginning that may be on its way to the log. */
@@ -132,6 +134,7 @@ int vms_set_quarantines(struct vport_editor *editor, const struct quarantine_lis
 		record_copy(quarantine_list, &arena, &before, &quarantines->list);
 		quarantines_replace(quarantines, next);
 		released = release_uncovered(editor, &arena, &before, errors);
+		vm_derive_note_borrowers(editor, NULL);
 	}
 	failure = failure_save(&arena, released);
 	r = tag_covered(editor, &arena, errors);
@@ -217,8 +220,12 @@ void vms_turn(struct vport_editor *editor)
 	slot_set_foreach (&vports->news.unsent, slot)
 		if (!(vports->slots[slot]->config.flags & DFW_VPORT_HELD))
 			keep_tag(editor, vports->slots[slot]);
-	if (editor->quarantines.untold)
-		quarantines_save(&editor->quarantines, editor->instance->db);
+	if (!editor->quarantines.untold)
+		return;
+	quarantines_save(&editor->quarantines, editor->instance->db);
+	list_for_each (one, &editor->quarantines.list)
+		if (!one->ended && !one->logged)
+			vm_settle_remember(editor, one->vm_id);
 }
 
 /* ---- The cluster log ------------------------------------------------------------------------- */

@@ -24,6 +24,7 @@
 #include "common/encoding/record_file.h"
 #include "libdfw/model/policy/service_list.h"
 #include "libdfw/model/policy/parsed_policy.h"
+#include "policy/identity_tags.h"
 
 /* Adds the time elapsed since *since to *us, and restarts *since. */
 static void took(uint64_t *us, uint64_t *since)
@@ -375,9 +376,15 @@ static bool policy_keeps_vports(const struct realised *realised, const struct po
 	if (policy_group(policy, POLICY_RESERVED) ||
 	    policy_group(realised->policy, POLICY_RESERVED))
 		return false;
-	for (size_t i = 0; i < vports->nr; i++)
-		if (vports->list[i]->left_out || !(vports->list[i]->config.flags & DFW_VPORT_READY))
+	for (size_t i = 0; i < vports->nr; i++) {
+		const struct vport *vport = vports->list[i];
+
+		if (vport->left_out || !(vport->config.flags & DFW_VPORT_READY))
 			return false;
+		/* The rules decide whether a doubtful VM is closed. */
+		if (tags_get(vport->spec->tags, vport->spec->nr_tags, DOUBT_TAG))
+			return false;
+	}
 	return true;
 }
 

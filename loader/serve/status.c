@@ -4,6 +4,7 @@
 #include "libdfw/pins/flow_table.h"
 #include "libdfw/store/migrations/folder.h"
 #include "libdfw/control/request.h"
+#include "loader/vms/originals.h"
 #include "ops/status/followers.h"
 #include "ops/status/problems.h"
 #include "ops/status/proxmox_node.h"
@@ -306,6 +307,7 @@ static int read_status(struct dfwd *d, struct arena *arena, struct dfwd_status *
 		.overridden = vm_notices_overridden(d->instance.db, arena),
 		.look_alikes = look_alikes_list(realised, arena),
 		.evadable_denials = evadable_denials_list(realised, arena),
+		.doubtful = originals_doubtful(d->instance.db, arena),
 		.missed = vm_notices_missed(&d->editor, arena),
 		.lost_changes = vm_notices_lost(d->instance.db, arena),
 		.underived = vm_notices_underived(&d->editor, arena),

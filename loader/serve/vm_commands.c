@@ -7,6 +7,7 @@
 #include "loader/serve/dfwd.h"
 #include "loader/serve/request.h"
 #include "loader/vms/vm_forget.h"
+#include "loader/vms/vm_settle.h"
 
 /* ---- vm-set-here ----------------------------------------------------------------------------- */
 
@@ -190,6 +191,18 @@ static int write_machines(const struct dfwd_request *request, struct arena *aren
 	return r;
 }
 DFWD_SERVES(machine_write, write_machines);
+
+/* ---- vm-settle ------------------------------------------------------------------------------- */
+
+static int settle_vms(const struct dfwd_request *request, struct arena *arena,
+		      const struct vm_settle_arguments *arguments, struct settled_vm_list *result)
+{
+	const int r = vm_settle(&request->d->editor, arena, arguments, result);
+
+	request->reply->call->audited.idle = r == 0 && !result->nr;
+	return r;
+}
+DFWD_SERVES(vm_settle, settle_vms);
 
 /* ---- vm-forget ------------------------------------------------------------------------------- */
 

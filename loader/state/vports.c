@@ -88,17 +88,18 @@ struct vport *vports_find_owner(const struct vports *vports, const struct link_e
 {
 	struct vport_search by_mac = {.key = key_of_mac(link->mac)};
 	struct vport_search by_name = {.key = key_of_name(link->name)};
-	struct vport *vport, *owner = NULL;
+	struct vport *vport, *owner = NULL, *named = NULL;
 
+	while ((vport = next_vport(vports, &by_name)))
+		if (spec_is_named(vport->spec, link))
+			named = first_by_name(named, vport);
+	/* The tap of a copy shows the MAC of its original. */
+	if (named && spec_is_rehearsed(named->spec))
+		return named;
 	while (link_shows_guest(link) && (vport = next_vport(vports, &by_mac)))
 		if (spec_is_tap(vport->spec, link) && !has_other_tap(vport, link->ifindex))
 			owner = first_by_name(owner, vport);
-	if (owner)
-		return owner;
-	while ((vport = next_vport(vports, &by_name)))
-		if (spec_is_named(vport->spec, link))
-			owner = first_by_name(owner, vport);
-	return owner;
+	return owner ? owner : named;
 }
 
 const char *vports_await(const struct vports *vports, const struct link_event *link)

@@ -9,6 +9,7 @@
 #include "loader/outside/arrivals.h"
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
+#include "loader/vms/originals.h"
 #include "loader/vms/privileges.h"
 #include "loader/vms/vm_records.h"
 #include "policy/language/model.h"
@@ -289,10 +290,12 @@ static void derive_own(struct round *round, struct vport *vport, struct deriving
 		vports_touch(round->editor->vports, vport, true);
 	if (read_next_record(one))
 		r = derive_vetted(one, &next);
-	else if (arrival_is_due(round->editor, vport->spec))
+	else if (original_may_change(vport->spec) || arrival_is_due(round->editor, vport->spec))
 		next = spec_copy(vport->spec);
 	else
 		return;
+	if (r == 0 && original_may_change(next))
+		r = original_renew(round->editor, next);
 	if (r == 0)
 		r = arrival_derive(round->editor, next, NULL);
 	if (r == 0 && round->editor->cluster_member)
@@ -414,6 +417,19 @@ void vm_derive_note(struct vport_editor *editor, const char *vm_id)
 	string_set_add(&editor->inventory.due, vm_id);
 }
 
+void vm_derive_note_borrowers(struct vport_editor *editor, const struct string_set *vm_ids)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct vports *own = editor->vports;
+
+	for (size_t i = 0; i < own->nr; i++) {
+		const struct vport_spec *spec = own->list[i]->spec;
+
+		if (original_may_change(spec) && (!vm_ids || original_is_among(spec, vm_ids)))
+			vm_derive_note(editor, vm_nic_of_spec(&arena, spec).vm_id);
+	}
+}
+
 static bool has_mac_among(const struct vport_spec *spec, const struct string_set *macs)
 {
 	char text[MAC_TEXT_LEN];
@@ -470,6 +486,8 @@ int vm_derive_due(struct vport_editor *editor)
 		vports_save(editor->realised);
 	round.entries = arena_take_json(&round.arena, must_have(json_array()));
 	add_saved_vports(&round, &saved);
+	vm_derive_note_borrowers(editor, due);
+	vm_derive_note_borrowers(editor, &saved);
 	dict_for_each_key (vm_id, due)
 		derive_vm(&round, vm_id, true);
 	dict_for_each_key (vm_id, &saved)

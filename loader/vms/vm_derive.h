@@ -14,6 +14,8 @@
 
 /* Notes that the record of the VM with this id has changed. */
 void vm_derive_note(struct vport_editor *editor, const char *vm_id);
+/* Likewise for this host's VMs that may borrow from the VMs with these ids; NULL stands for all. */
+void vm_derive_note_borrowers(struct vport_editor *editor, const struct string_set *vm_ids);
 /* Likewise for the VMs that are these machines outside, or have their MACs. */
 void vm_derive_note_machines(struct vport_editor *editor,
 			     const struct machine_change_list *changes);

@@ -4,6 +4,7 @@
 #include "loader/outside/arrivals.h"
 #include "loader/state/vports.h"
 #include "libdfw/store/vm_facts.h"
+#include "loader/vms/originals.h"
 #include "policy/followed.h"
 
 /* A VM that has an entry in the list. */
@@ -279,6 +280,11 @@ int vm_entries_derive(struct vm_entries *entries, struct vm_entry *entry)
 	r = vm_record_derive(&record, NULL, DERIVE_ALL, entry->spec);
 	if (r == 0 && present)
 		r = vm_record_put_origin(entry->spec, vm_origin_of(arena, present));
+	if (r == 0 && present)
+		r = vm_record_put_original(entry->spec, vm_original_of(arena, present));
+	else if (r == 0 && vm)
+		r = original_find(entries->editor, entry->spec, NULL,
+				  vm->vports.nr || vm->changes.nr);
 	if (r == 0)
 		r = arrival_derive(entries->editor, entry->spec, NULL);
 	if (r == 0 && present && !(vm && vm->changes.nr) &&

@@ -5,6 +5,8 @@
 #include "libdfw/store/vports.h"
 #include "loader/realise/save.h"
 #include "loader/state/vports.h"
+#include "loader/vms/known_vms.h"
+#include "loader/vms/vm_settle.h"
 
 static struct string_list ids_by_name(struct db *db, struct arena *arena, const char *name)
 {
@@ -114,15 +116,24 @@ static struct string_map find_unused(struct arena *arena, const struct facts *fa
 	return removals;
 }
 
+/* What tells a quarantined VM from others stays, so that it cannot return free under another id. */
+static void remove_settings(struct arena *arena, struct string_map *removals)
+{
+	remove_key(arena, removals, FACT_CLEARS, FACT_VM);
+	remove_key(arena, removals, FACT_CLEARS, FACT_NIC);
+}
+
 static void forget_record(struct fact_writer *writer, const char *id, const char *vm_id,
-			  const struct present_nics *present)
+			  const struct present_nics *present, bool is_quarantined)
 {
 	_cleanup_arena_ struct arena arena = {};
 	const struct facts facts = saved_facts(writer->db, &arena, id);
 	const struct vm_nics bound = vm_facts_vports(writer->db, &arena, &facts);
 	struct string_map removals = {};
 
-	if (!bound.nr)
+	if (!bound.nr && is_quarantined)
+		remove_settings(&arena, &removals);
+	else if (!bound.nr)
 		remove_key(&arena, &removals, FACT_CLEARS, "");
 	else if (!streq(bound.items[0].vm_id, vm_id))
 		remove_key(&arena, &removals, FACT_BOUND_ID, vm_id);
@@ -149,11 +160,15 @@ int vm_forget(struct vport_editor *editor, struct arena *arena, const char *name
 	if (r < 0)
 		return r;
 	writer = vports_fact_writer(editor->vports, arena);
+	r = vm_settle_forgotten(editor, &writer, vm_id);
+	if (r < 0)
+		return r;
 	present = read_present(db, arena, vm_id);
 	records = saved_facts_find(db, arena, arena_printf(arena, INDEX_VM_ID "%s", vm_id),
 				   INVENTORY_RECORDS_MAX);
 	list_for_each (id, &records)
-		forget_record(&writer, *id, vm_id, &present);
+		forget_record(&writer, *id, vm_id, &present,
+			      known_vm_is_quarantined(editor, vm_id, NULL));
 	if (!fact_writer_end(&writer))
 		return 0;
 	*list_push(arena, result) = (struct forgotten_vm){

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Finds the VMs whose settings are not what one of their owners has said. */
 #include "loader/vms/vm_notices.h"
+#include "libdfw/model/vports/vm_identity.h"
 #include "libdfw/model/vports/vm_record.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/store/vm_facts.h"
@@ -208,6 +209,10 @@ static void compare_earlier_records(struct db *db, struct missing *missing, cons
 
 		/* The earlier VM may live on under another id. */
 		if (string_list_has(&missing->ids, *id) || vm_facts_vports(db, arena, &facts).nr)
+			continue;
+		/* A doubt has its own problem, and a stranger of another name misses nothing. */
+		if (first->own.record.original ||
+		    !streq(identity_of_facts(arena, &facts, vm_id).name, first->own.nic.vm))
 			continue;
 		add_lacking(missing, &record.vm, first, why);
 		add_lacking_of_nics(missing, &facts, NULL, first, why);

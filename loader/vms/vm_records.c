@@ -2,8 +2,11 @@
 /* Finds the record of the VM to which a new NIC belongs, and writes a platform's settings. */
 #include "loader/vms/vm_records.h"
 #include "libdfw/store/vports.h"
+#include "loader/vms/known_vms.h"
+#include "loader/vms/originals.h"
 #include "loader/vms/privileges.h"
 #include "loader/state/vports.h"
+#include "loader/vms/vm_settle.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "libdfw/store/vm_facts.h"
@@ -60,6 +63,7 @@ struct vm_record vm_record_of_vports(struct arena *arena, const struct vm_vports
 struct relative {
 	struct vm_record record;
 	struct vm_nic nic;
+	struct identity identity;
 	struct vport *here; /* if it is a vport of this host that speaks for its VM */
 	bool is_inventory;
 	bool is_gone;
@@ -75,6 +79,7 @@ struct heir {
 	const struct vport_spec *spec;
 	const struct platform_write *platform;
 	struct vm_nic nic;
+	struct identity identity;      /* of its guest */
 	struct string_list macs, keys; /* of this NIC; see nic_keys_of() */
 };
 
@@ -90,6 +95,7 @@ static struct relative *add_relative(struct arena *arena, struct relatives *rela
 
 	relative->record = vm_record_of(arena, spec);
 	relative->nic = vm_nic_of_spec(arena, spec);
+	relative->identity = identity_of_spec(arena, spec);
 	return relative;
 }
 
@@ -134,52 +140,65 @@ static struct relatives find_relatives(const struct vport_editor *editor, const 
 	return relatives;
 }
 
-static bool has_any_mac(const struct heir *heir, const struct relative *relative,
-			const struct string_list *macs)
+static bool has_same_mac(const struct heir *heir, const struct relative *relative)
 {
 	const struct string_list own = macs_of(heir->arena, &relative->record);
 
 	list_for_each (mac, &own)
-		if (string_list_has(macs, *mac))
+		if (string_list_has(&heir->macs, *mac))
 			return true;
 	return false;
 }
 
+static bool is_judged_same(const struct heir *heir, const struct relative *relative)
+{
+	const enum presence presence = relative->is_gone ? PRESENCE_GONE : PRESENCE_DEFINED;
+
+	return identity_judge(&relative->identity, presence, &heir->identity) == IDENTITY_SAME;
+}
+
+/* A NIC that is replaced keeps its place in the VM, but not its MAC. */
 static bool is_same_nic(const struct heir *heir, const struct relative *relative)
+{
+	const struct string_list macs = macs_of(heir->arena, &relative->record);
+
+	if (relative->is_inventory)
+		return true;
+	if (!heir->platform && !heir->macs.nr)
+		return streq(relative->nic.vport, heir->nic.vport) && !macs.nr;
+	if (!heir->platform || (!heir->platform->has_lasting_id && has_same_mac(heir, relative)))
+		return has_same_mac(heir, relative);
+	if (macs.nr && string_list_has(&heir->platform->macs, macs.items[0]))
+		return false;
+	return streq(relative->nic.id, heir->nic.id);
+}
+
+/* An operator who adds a NIC means the VM that has the id now. */
+static bool is_same_vm(const struct heir *heir, const struct relative *relative)
 {
 	if (relative->is_inventory)
 		return true;
-	if (heir->platform && heir->platform->has_lasting_id)
-		return streq(relative->nic.id, heir->nic.id);
-	if (!heir->platform && !heir->macs.nr)
-		return streq(relative->nic.vport, heir->nic.vport) &&
-		       !macs_of(heir->arena, &relative->record).nr;
-	return has_any_mac(heir, relative, &heir->macs);
+	if (heir->platform)
+		return is_judged_same(heir, relative);
+	return is_same_nic(heir, relative) || (!relative->is_gone && relative->is_trusted);
 }
 
-/* A platform may give a deleted guest's id to the next one, but not its MACs. An operator who adds
- * a NIC means the VM that has the id now. */
-static bool is_same_vm(const struct heir *heir, const struct relative *relative)
-{
-	if (is_same_nic(heir, relative))
-		return true;
-	if (!heir->platform)
-		return !relative->is_gone && relative->is_trusted;
-	return heir->platform->has_lasting_id || has_any_mac(heir, relative, &heir->platform->macs);
-}
-
-static struct vm_facts find_facts(struct db *db, const struct heir *heir,
+static struct vm_facts find_facts(const struct vport_editor *editor, const struct heir *heir,
 				  const struct relatives *relatives)
 {
+	struct db *db = editor->instance->db;
 	struct arena *arena = heir->arena;
 	const char *vm_id = heir->nic.vm_id;
+	struct known_vms known = {};
 	struct vm_facts found = {};
 
-	vm_facts_add_nics(db, arena, &found, vm_id, &heir->keys);
-	if (heir->platform && heir->platform->has_lasting_id)
-		vm_facts_add(db, arena, &found, arena_printf(arena, INDEX_VM_ID "%s", vm_id));
-	else if (heir->platform)
-		vm_facts_add_nics(db, arena, &found, vm_id, &heir->platform->macs);
+	if (heir->platform)
+		known = known_vms_find(editor, arena, &heir->identity);
+	list_for_each (vm, &known)
+		if (vm->verdict == IDENTITY_SAME && streq(vm->identity.id, vm_id))
+			vm_facts_add_record(db, arena, &found, vm->record);
+	if (!heir->platform || !heir->macs.nr)
+		vm_facts_add_nics(db, arena, &found, vm_id, &heir->keys);
 	list_for_each (relative, relatives) {
 		const struct string_list keys =
 			nic_keys_of(arena, &relative->record, relative->nic.id);
@@ -193,20 +212,22 @@ static struct vm_facts find_facts(struct db *db, const struct heir *heir,
 /* Returns the key under which the inventory has the heir, or NULL. */
 static const char *find_nic_key(const struct heir *heir, const struct facts *facts)
 {
-	const struct string_map bound = facts_below(heir->arena, facts, FACT_BOUND_NIC);
 	const char *key = nic_key_bound(facts, &heir->keys);
 
-	list_for_each (nic, &bound)
-		if (!key && heir->platform && heir->platform->has_lasting_id &&
-		    streq(nic->value, heir->nic.id))
-			key = nic->key;
+	if (key || !heir->platform)
+		return key;
+	key = known_vm_nic_key(heir->arena, facts, &heir->keys, heir->nic.id);
+	/* Another NIC of the guest has that MAC now. */
+	if (key && string_list_has(&heir->platform->macs, key))
+		return NULL;
 	return key;
 }
 
 /* Puts the inventory's record first, so that it wins against a vport's of the same version. */
-static void add_inventory(struct db *db, const struct heir *heir, struct relatives *relatives)
+static void add_inventory(const struct vport_editor *editor, const struct heir *heir,
+			  struct relatives *relatives)
 {
-	const struct vm_facts found = find_facts(db, heir, relatives);
+	const struct vm_facts found = find_facts(editor, heir, relatives);
 	struct relative own = {.is_inventory = true, .is_gone = true, .is_trusted = true};
 
 	if (!found.ids.nr)
@@ -336,13 +357,14 @@ struct vm_heritage vm_find_heritage(const struct vport_editor *editor, struct ar
 	struct vm_record own;
 	bool is_trusted = true;
 
-	if (spec_is_host(spec))
+	if (spec_is_host(spec) || vm_id_is_rehearsed(heir.nic.vm_id))
 		return heritage;
 	own = vm_record_of(arena, spec);
+	heir.identity = known_vms_guest(arena, spec, platform);
 	heir.macs = macs_of(arena, &own);
 	heir.keys = nic_keys_of(arena, &own, heir.nic.id);
 	relatives = find_relatives(editor, &heir);
-	add_inventory(editor->instance->db, &heir, &relatives);
+	add_inventory(editor, &heir, &relatives);
 	heritage.last_version = vm_facts_last_since(editor->instance->db, heir.nic.vm_id);
 	if (!relatives.nr)
 		return heritage;
@@ -414,6 +436,9 @@ int vm_records_add(const struct vport_editor *editor, struct vport_spec *spec,
 	if (!string_map_get(&record.nic, "mode"))
 		spec->host.confirm_until_s = heritage.confirm_until_s;
 	r = vm_record_derive(&record, NULL, DERIVE_ALL, spec);
+	if (r == 0)
+		r = original_find(editor, spec, NULL,
+				  heritage.has_other_nics || describes_anew(request));
 	if (r < 0)
 		return r;
 	list_for_each (change, &changes) {
@@ -479,6 +504,9 @@ static bool is_other_nic(const struct vport_spec *spec, const json_t *request,
 {
 	const char *id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG);
 
+	if (vm_id_is_rehearsed(spec->vm_id) !=
+	    vm_id_is_rehearsed(json_text_or(request, "vm_id", spec->vm_id)))
+		return true;
 	if (streq(mac, mac_before) && changes_cluster(spec, request))
 		return false;
 	if (!streq(json_text_or(request, "vm_id", spec->vm_id), spec->vm_id) ||
@@ -499,7 +527,11 @@ static int begin_nic(const struct vport_editor *editor, struct arena *arena,
 	int r = vm_record_put_origin(spec, NULL);
 
 	if (r == 0)
+		r = vm_record_put_original(spec, NULL);
+	if (r == 0)
 		r = vm_record_derive(&bare, request, DERIVE_ALL, spec);
+	if (r == 0)
+		r = vm_settle_heir(editor, spec, platform);
 	if (r < 0)
 		return r;
 	heritage = vm_find_heritage(editor, arena, spec, platform);
@@ -520,16 +552,22 @@ int vm_records_follow(const struct vport_editor *editor, struct vport_spec *spec
 	struct vm_record record = vm_record_of(&arena, spec);
 	const char *mac_before = first_platform_mac(&arena, &record);
 	int is_restored = 0, r;
+	bool begins;
 
 	if (takes_over)
 		hand_over(editor, &arena, spec, request, &record);
 	vm_record_follow(&arena, &record, request, platform->closes);
-	if (is_new || (!takes_over && is_other_nic(spec, request, platform, mac_before,
-						   first_platform_mac(&arena, &record))))
+	begins = is_new || (!takes_over && is_other_nic(spec, request, platform, mac_before,
+							first_platform_mac(&arena, &record)));
+	if (begins)
 		is_restored = begin_nic(editor, &arena, spec, request, platform, &record);
 	if (is_restored < 0)
 		return is_restored;
 	r = vm_record_derive(&record, request, platform->closes ? DERIVE_CLOSED : DERIVE_ALL, spec);
+	if (r == 0 && begins)
+		r = original_find(editor, spec, platform, false);
+	else if (r == 0 && original_may_change(spec))
+		r = original_renew(editor, spec);
 	if (r < 0)
 		return r;
 	return is_restored;

@@ -2,8 +2,7 @@
 #ifndef DFW_LOADER_VM_RECORDS_H
 #define DFW_LOADER_VM_RECORDS_H
 
-/* Finds the record of a VM: that of its other NICs, or that which has outlived its vports. The
- * functions change only their arguments. */
+/* Finds the record of a VM: that of its other NICs, or that which has outlived its vports. */
 
 #include "libdfw/model/vports/vm_record.h"
 #include "loader/change/vport_editor.h"

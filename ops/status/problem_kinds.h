@@ -105,9 +105,12 @@
 	X(TAG_LOOK_ALIKE, "tag-look-alike", true, \
 	  "A rule misses a VM whose tag is spelled slightly differently.", \
 	  "correct the tag where it was set, or let the policy test both spellings with `nocase`") \
+	X(VM_DOUBTFUL, "vm-doubtful", true, \
+	  "A guest may be a known VM, so it has that VM's denials and none of its rights.", \
+	  "run `dfwctl vm settle` with --same or --new; stop a duplicate, or rehearse with it") \
 	X(SETTINGS_MISSED, "settings-missed", false, \
-	  "A VM lacks the settings of an earlier VM with its id.", \
-	  "give the VM the settings that it should have, and run `dfwctl vm forget VM`") \
+	  "A VM lacks settings that it has had, or that an earlier VM with its id and name had.", \
+	  "give the VM the settings that it should have; `dfwctl vm forget VM` deletes the rest") \
 	X(CHANGE_LOST, "change-lost", false, \
 	  "Two hosts changed one setting at once, and one change was lost.", \
 	  "give the setting again, with the value that is to hold") \

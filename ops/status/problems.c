@@ -286,6 +286,8 @@ void judge_devices(struct findings at, const struct host_status *status)
 		add_problem(about(at, one->key), PROBLEM_CHANGE_LOST, "%s", one->value);
 	list_for_each (one, &dfwd->underived)
 		add_problem(at, PROBLEM_RECORD_NOT_REALISED, "%s", one->value);
+	list_for_each (one, &dfwd->doubtful)
+		add_problem(about(at, one->key), PROBLEM_VM_DOUBTFUL, "%s", one->value);
 	list_for_each (one, &dfwd->missed)
 		add_problem(about(at, one->key), PROBLEM_SETTINGS_MISSED, "%s", one->value);
 	list_for_each (one, &dfwd->without_address)

@@ -160,6 +160,8 @@ RECORD_DECLARE(flow_usage, FLOW_USAGE_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(string_map, evadable_denials, VIEWER,                                                    \
 	  "by rule: the value in it that the owner of a guest chooses", .omit_empty = true)        \
+	F(string_map, doubtful, VIEWER,                                                            \
+	  "by VM of any host: whom it may be, and how to settle that", .omit_empty = true)         \
 	F(string_map, missed, VIEWER,                                                              \
 	  "by VM of any host: what it lacks of the settings of an earlier one with its id",        \
 	  .omit_empty = true)                                                                      \

@@ -215,7 +215,7 @@ static bool needs_host(const struct vm_job *job, const struct chosen_nic *chosen
 {
 	const struct vm_nic *nic = &chosen->nic;
 
-	if (!nic->vm_id || nic->is_host || nic->by_pattern)
+	if (!nic->vm_id || nic->is_host || vm_id_is_rehearsed(nic->vm_id) || nic->by_pattern)
 		return true;
 	return chosen->change.confirms || chosen->change.update.learning ||
 	       job->arguments->confirm.set || job->arguments->if_match;

@@ -22,8 +22,8 @@ static inline bool operands_select_vports(const struct operand_list *list)
 
 /*
  * Whether the rule allows a vport something because of who it is. The built-in rules hold for every
- * VM, and a platform's own rules belong to the guest, whoever that is. A `pass` is no right: without
- * it, a later allowance of its tier could hide the denial to which it leads.
+ * VM, and a platform's own rules belong to the guest, whoever that is. A `pass` is no right:
+ * without it, a later allowance of its tier could hide the denial to which it leads.
  */
 static inline bool rule_gives_right(const struct policy *policy, const struct rule *rule,
 				    enum dfw_direction direction)

@@ -11,6 +11,7 @@
 #include <dfw/name.h>
 
 #include "common/base/addr.h"
+#include "policy/identity_tags.h"
 #include "policy/language/build.h"
 #include "policy/followed.h"
 #include "common/base/util.h"
@@ -873,13 +874,14 @@ bool policy_network_valid(const char *name)
 
 const char *network_selected_as(const char *name, struct policy_network *buffer)
 {
-	const size_t skipped = strlen(POLICY_DEFAULT_NETWORK "/");
-	const char *colon = strchr(name, ':');
+	const char *inner = strchrnul(name, '/') + 1, *colon = strchr(name, ':');
+	const bool is_rehearsed = begins_with(name, POLICY_REHEARSAL_NETWORK "/");
 
-	if (!colon || !network_is_in(name, POLICY_DEFAULT_NETWORK))
+	if (!is_rehearsed && (!colon || !network_is_in(name, POLICY_DEFAULT_NETWORK)))
 		return name;
-	snprintf(buffer->name, sizeof(buffer->name), "%.*s/%s", (int)(colon - name - skipped),
-		 name + skipped, colon + 1);
+	snprintf(buffer->name, sizeof(buffer->name), "%s", inner);
+	if (colon)
+		buffer->name[colon - inner] = '/';
 	return buffer->name;
 }
 

@@ -9,6 +9,7 @@
 
 #include "common/base/addr.h"
 #include "policy/followed.h"
+#include "policy/identity_tags.h"
 #include "policy/language/build.h"
 #include "common/base/hash_table.h"
 #include "policy/language/parser.h"
@@ -93,7 +94,8 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
  * name 0.0.0.0/0 and ::/0. quarantine-out comes first, so it holds even for a VM with a management
  * address. Hosts have their own management rule, because a host often lies in a management prefix,
  * and that must not allow all its outgoing connections. The cluster's ports come before the blocked
- * addresses, so that `unblock` always reaches every host. */
+ * addresses, so that `unblock` always reaches every host. A copy in a rehearsal has the address of
+ * its original, so it must reach only other copies, even where a router leads to production. */
 static void add_first_tier(struct resolver *resolver)
 {
 	static const char text[] =
@@ -102,6 +104,9 @@ static void add_first_tier(struct resolver *resolver)
 		"tier " POLICY_FIRST_TIER " {\n"
 		"quarantine-out: drop out from any, 0.0.0.0/0, ::/0 applied-to "
 		"tag " POLICY_QUARANTINE "\n"
+		"rehearsal: drop out from any, 0.0.0.0/0, ::/0 to not tag " REHEARSAL_TAG
+		", not 224.0.0.0/4, not 255.255.255.255, not ff00::/8 applied-to tag " REHEARSAL_TAG
+		"\n"
 		"management: allow from " POLICY_MANAGEMENT " applied-to not tag " POLICY_HOST "\n"
 		"management-host: allow from " POLICY_MANAGEMENT " to any-vport applied-to "
 		"tag " POLICY_HOST "\n"

@@ -118,10 +118,10 @@ it "a restored VM works at once" restores
 restores_with_new_mac() {
     destroys $WIKI && creates $WIKI "${VM_MAC[44]}" && ip -n "$WIRE" neigh flush all &&
         ip -n "${VM[DB]}" neigh flush all && cannot_call $WIKI $DB 5432 &&
-        soon_prints Restore 2 "has not got.*app=wiki" && types Restore 3 && wiki_works &&
+        soon_prints Restore 2 "vm settle --same" && types Restore 3 && wiki_works &&
         has_no_warning
 }
-it "with a new MAC, status names what it has missed" restores_with_new_mac
+it "with a new MAC, a VM is doubtful until it is settled" restores_with_new_mac
 
 retires() {
     destroys $WIKI && types Retire && says_no wiki cat site.dfw && creates $WIKI "${VM_MAC[44]}" &&

@@ -746,7 +746,8 @@ static void test_conflicts(void)
 	     "and "
 	     "the mode")
 	{
-		const char *one_nic = text("net0: virtio=" MAC ",bridge=br0\n", 1);
+		static const char smbios[] = "smbios1: uuid=5d1b7c02-3f41-4c6e-9a57-00000000000";
+		const char *one_nic = text("%s1\nnet0: virtio=" MAC ",bridge=br0\n", smbios, 1);
 
 		begin_platform(PROXMOX);
 		settings = "rules=none";
@@ -767,7 +768,7 @@ static void test_conflicts(void)
 		CHECK(shows("-j vport show 101:1",
 			    "{'tags': {'env': 'lab'}, 'mode': 'monitor', 'ips': []}"));
 		put_file(pve_path(1, 0),
-			 text("net0: virtio=" MAC ",bridge=br0\ntags: env-prod\n", 2));
+			 text("%s2\nnet0: virtio=" MAC ",bridge=br0\ntags: env-prod\n", smbios, 2));
 		CHECK(follows(0, ""));
 		CHECK(vport_has(1, "{'tags': {'env': 'prod'}, 'ips': [], 'networks': []}"));
 		leave_platform();

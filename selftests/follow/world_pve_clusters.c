@@ -464,6 +464,20 @@ static void test_two_nics(void)
 					      "'tags':{'own':'yes'}}"));
 		CHECK(!serves(&gnu, gnu.port));
 	}
+	TEST("a restored copy takes nothing from a stopped guest that migrates elsewhere")
+	{
+		struct guest copy = {"copy", gnu.number, EAST, 604, 7013, .tap = 0};
+
+		unplug_guest(&gnu);
+		configure(&gnu, true);
+		CHECK(writes(path_of(&copy), "lock: create\n"));
+		poll(NULL, 0, ROUND_MS);
+		start(&copy);
+		configure(&gnu, false);
+		CHECK(shows("-j vm show proxmox/north/602", "{'tags':{'own':'yes'}}"));
+		destroy(&copy);
+		CHECK(shows("-j vm show gnu", "{'id':'proxmox/north/602','tags':{'own':'yes'}}"));
+	}
 	TEST("a guest that is not new takes nothing by the MAC of a stopped one that migrates")
 	{
 		struct guest thief = {"thief", 19, WEST, 603, 7012, .tap = 0};

@@ -350,10 +350,20 @@ static void bring_up(struct vm *vm, const char *options)
 					   i ? "" : options));
 }
 
-/* The new VM has the id of the deleted one, and other MACs. */
+/* Returns whether `status` has asked who the VM is. */
+static bool settles_as_new(const struct vm *vm)
+{
+	poll(NULL, 0, 5000);
+	on(vm->host);
+	return status_warns("vm-doubtful", vm) &&
+	       operator_runs(text("vm settle --new %s", id_of(vm)));
+}
+
+/* The new VM has the id and the name of the deleted one, other MACs and no UUID. */
 static bool create_with_role(struct vm *vm, const char *role)
 {
-	const bool misses = vm->id && (vm->profile || streq(vm->mode, "monitor"));
+	const bool may_escape = vm->role || vm->nics[1].role || streq(vm->mode, "enforce");
+	bool misses = vm->id && (vm->profile || streq(vm->mode, "monitor"));
 
 	if (vm->exists || !has_free_macs())
 		return false;
@@ -365,6 +375,10 @@ static bool create_with_role(struct vm *vm, const char *role)
 	else
 		vm->role = role;
 	bring_up(vm, role ? text("--tag role=%s", role) : "");
+	if (settles_as_new(vm)) {
+		CHECK(may_escape);
+		misses = false;
+	}
 	if (CHECK(agrees_with_model()) && misses)
 		CHECK(or_show(status_warns("settings-missed", vm), "settings-missed"));
 	operator_runs(text("vm forget %s", id_of(vm)));

@@ -1523,6 +1523,7 @@ static const struct {
 	 "a drawn operation makes it as one of its own steps"},
 	{"machine-apply machine-write",
 	 "it changes only the machines that it names; see world_machines.c"},
+	{"vm-settle", "by it the operator decides on a doubtful VM; see world_identity.c"},
 	{"policy-edit", "it writes as policy-apply does"},
 	{"capture token-add token-revoke token-resume token-store token-drop vport-grant "
 	 "vport-confirm vm-forget",

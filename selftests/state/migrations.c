@@ -119,6 +119,7 @@ static void check_inventory(struct db *db)
 	CHECK(streq(setting_of(db, &arena, "proxmox/101 52:54:00:00:01:01", "tags.zone"), "pci"));
 	CHECK(nas && string_list_has(&nas->ips, "10.20.0.50") && nas->tags.nr == 2);
 	CHECK_EQ(saved_facts_count(db), 4);
+	CHECK_EQ(saved_facts_find(db, &arena, INDEX_VM_MAC "52:54:00:00:09:00", 2).nr, 1);
 }
 
 static void check_state_db(struct db *db)

@@ -38,6 +38,7 @@ static const struct right rights[] = {
 	{.operation = "vm-list", .editor = true},
 	{.operation = "vm-show", .editor = true},
 	{.operation = "vm-set", .editor = true},
+	{.operation = "vm-settle"},
 	{.operation = "vm-forget"},
 	{.operation = "quarantine", .editor = true},
 	{.operation = "unquarantine"},

@@ -94,6 +94,7 @@ const TITLES = new Map(
     shutdown: 'Stop dfwd',
     'vport-set': 'Change VM',
     'vport-confirm': 'Keep enforcing',
+    'vm-settle': 'Settle who a VM is',
     'vm-forget': 'Forget VM',
     'vport-del': 'Delete vport',
     'group-add': 'Add to group',

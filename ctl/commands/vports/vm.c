@@ -1,10 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
-/* The commands `vm list`, `vm show` and `vm forget`. */
+/* The commands `vm list`, `vm show`, `vm settle` and `vm forget`. */
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/value.h"
 #include "ctl/commands/vports/vport.h"
+#include "ops/vports/vm_settle.h"
 #include "ops/vports/vms.h"
 
 #define VM_ARGUMENT(text) \
@@ -77,6 +78,47 @@ const struct command vm_show_command = {
 	.print = print_sources_stub,
 };
 
+static enum exit_status print_settled(const struct invocation *call,
+				      const struct settled_vm_list *settled)
+{
+	(void)call;
+	list_for_each (vm, settled) {
+		vport_print_lagging(&vm->lagging);
+		if (vm->same)
+			printf("VM %s (%s) is %s, and has its settings%s\n", vm->name, vm->id,
+			       vm->original, vm->quarantined ? " and its quarantine" : "");
+		else
+			printf("VM %s (%s) is a new VM, and has nothing of %s\n", vm->name, vm->id,
+			       vm->original);
+	}
+	if (!settled->nr)
+		puts("no VM is doubtful");
+	return EXIT_DONE;
+}
+RESULT_PRINTER(vm_settle, print_settled);
+
+static const struct option_spec settle_options[] = {
+	{.name = "--same",
+	 .help = "each is the VM that it resembles, and gets its settings and its quarantine"},
+	{.name = "--new", .help = "each is another VM, and keeps neither"},
+	{.name = "--all", .help = "settle every doubtful VM"},
+};
+
+const struct command vm_settle_command = {
+	.name = "vm settle",
+	.argument = {.name = "VM",
+		     .help = "the name or id of a doubtful VM, or one of its vports",
+		     .check = check_vm_or_nic,
+		     .completion = COMPLETE_VPORT,
+		     .optional = true,
+		     .repeats = true},
+	.details = "A guest that may be a known VM, or is a copy of one, has that VM's denials and "
+		   "none of its rights until this command. `status` lists such guests.",
+	OPTIONS(settle_options),
+	.operation = "vm-settle",
+	.print = print_settled_stub,
+};
+
 static enum exit_status print_forgotten(const struct invocation *call,
 					const struct forgotten_vm_list *forgotten)
 {
@@ -93,9 +135,9 @@ RESULT_PRINTER(vm_forget, print_forgotten);
 const struct command vm_forget_command = {
 	.name = "vm forget",
 	.argument = VM_ARGUMENT("the name or id of a VM, which need not exist any more"),
-	.details = "An operator's settings outlive a VM's vports, and return with its id and one "
-		   "of its MACs. This command deletes them, but changes no present vport and ends "
-		   "no quarantine.",
+	.details = "An operator's settings outlive a VM's vports, and return when the VM is "
+		   "restored. This command deletes them, and ends no quarantine. A doubtful VM "
+		   "with this id becomes a new one.",
 	.operation = "vm-forget",
 	.print = print_forgotten_stub,
 };

@@ -78,6 +78,9 @@ static enum rank rank_of(const struct candidate *candidate, bool learned)
 		return RANK_VM_STOPPED;
 	if (candidate->entry && candidate->entry->duplicate_claim)
 		return RANK_DUPLICATE;
+	/* It may be a copy, which must take nothing from its original. */
+	if (vport_doubt(candidate->vport))
+		return RANK_DUPLICATE;
 	if (learned && candidate->remote && candidate->remote->learned_stale)
 		return RANK_STALE;
 	if (candidate->liveness == LIVENESS_NO_DEVICE)

@@ -48,6 +48,19 @@ bool vm_id_valid(const char *id)
 	return slash && slash != id && slash[1];
 }
 
+bool vm_id_is_rehearsed(const char *id)
+{
+	return (begins_with(id, "libvirt/") || begins_with(id, PVE_FOLLOWER "/")) &&
+	       strchr(id, VM_ID_OF_COPY);
+}
+
+const char *vm_id_outside_rehearsal(struct arena *arena, const char *id)
+{
+	if (!vm_id_is_rehearsed(id))
+		return id;
+	return arena_copy(arena, id, (size_t)(strchr(id, VM_ID_OF_COPY) - id));
+}
+
 void vm_id_make(const char *platform, const char *guest, vport_vm_id_storage id)
 {
 	const size_t size = sizeof(vport_vm_id_storage);
@@ -140,6 +153,13 @@ static int fail_ambiguous(struct arena *arena, const char *name, const struct st
 		    name, sorted.nr, list);
 }
 
+/* A copy leaves its name to the original, and is named by its id or its vport. */
+static bool answers_to(const struct vm_nic *nic, const char *name)
+{
+	return streq(nic->vm_id, name) ||
+	       (vm_is_called(nic->vm, name) && !vm_id_is_rehearsed(nic->vm_id));
+}
+
 int vm_select(struct arena *arena, const struct vm_nics *known, const char *name, bool only_nic,
 	      struct vm_selection *selection)
 {
@@ -148,8 +168,7 @@ int vm_select(struct arena *arena, const struct vm_nics *known, const char *name
 
 	*selection = (struct vm_selection){};
 	list_for_each (nic, known) {
-		const bool is_vm =
-			!only_nic && (vm_is_called(nic->vm, name) || streq(nic->vm_id, name));
+		const bool is_vm = !only_nic && answers_to(nic, name);
 
 		if (streq(nic->vport, name))
 			*list_push(arena, &selection->nics) = *nic;

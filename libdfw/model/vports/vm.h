@@ -12,6 +12,8 @@
 #include "libdfw/model/vports/vport.h"
 
 #define VM_MANUAL "manual/"
+/* Begins the suffix by which the id of a copy differs from the one that it would have otherwise. */
+#define VM_ID_OF_COPY '@'
 
 /* Whether a vport has ever migrated. The low 24 bits of its epoch are its host's id, and the bits
  * above count the owners that it has had. */
@@ -45,6 +47,10 @@ const char *vm_name_without_dots(struct arena *arena, const char *name);
 bool vm_is_called(const char *vm, const char *name);
 /* Whether the text has the form "PLATFORM/GUEST". */
 bool vm_id_valid(const char *id);
+/* Whether the id is that of a copy in a rehearsal, or of a duplicate. It may be NULL. */
+bool vm_id_is_rehearsed(const char *id);
+/* Returns the id without the suffix of a copy. */
+const char *vm_id_outside_rehearsal(struct arena *arena, const char *id);
 /* Writes a VM's id. A guest's id that does not fit is shortened, and then ends with its hash. */
 void vm_id_make(const char *platform, const char *guest, vport_vm_id_storage id);
 /* Like vm_id_make(), for the VM that has a follower's NIC. `lasting_id` is NULL, except for a VM

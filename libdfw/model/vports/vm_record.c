@@ -9,12 +9,14 @@
 #include "libdfw/model/vports/vm.h"
 #include "libdfw/model/vports/vm_record.h"
 #include "policy/followed.h"
+#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 
 #define NEVER_PLATFORMS "mode share learning allowed_ips"
 #define ADDRESS_LISTS	"macs ips shared_ips"
 
 RECORD_DEFINE(vm_origin, VM_ORIGIN_FIELDS);
+RECORD_DEFINE(vm_original, VM_ORIGINAL_FIELDS);
 RECORD_DEFINE(vm_record, VM_RECORD_FIELDS);
 
 static bool is_default_profile(const char *key, const char *value)
@@ -54,11 +56,29 @@ const char *vm_record_get(const struct vm_record *record, const char *key)
 }
 
 /* Another host may have sent the origin, which must give nothing but tags. */
-static const char *origins_value(const struct vm_record *record, const char *key)
+static const char *machines_value(const struct vm_record *record, const char *key)
 {
 	if (!record->origin || !setting_tag_key(key) || !setting_is_vms(key))
 		return NULL;
 	return string_map_get(&record->origin->settings, key);
+}
+
+/* Nor must the original give monitor mode. */
+static const char *borrowed_value(const struct vm_record *record, const char *key)
+{
+	const char *value;
+
+	if (!record->original || (!setting_is_vms(key) && !setting_is_nics(key)))
+		return NULL;
+	value = string_map_get(&record->original->settings, key);
+	if (streq(key, "mode") && !streq(value, MODE_ENFORCE))
+		return NULL;
+	return value;
+}
+
+static const char *origins_value(const struct vm_record *record, const char *key)
+{
+	return string_or(machines_value(record, key), borrowed_value(record, key));
 }
 
 const char *vm_record_beneath(const struct vm_record *record, const char *key)
@@ -110,6 +130,11 @@ struct string_map vm_record_in_force(struct arena *arena, const struct vm_record
 
 	for (size_t i = 0; record->origin && i < record->origin->settings.nr; i++) {
 		const char *key = record->origin->settings.items[i].key;
+
+		settings_put(arena, &settings, key, origins_value(record, key));
+	}
+	for (size_t i = 0; record->original && i < record->original->settings.nr; i++) {
+		const char *key = record->original->settings.items[i].key;
 
 		settings_put(arena, &settings, key, origins_value(record, key));
 	}
@@ -361,6 +386,8 @@ static void add_change(struct arena *arena, struct string_map *changes, const ch
 /* A client that reads a VM's tags and writes them all back does not take over the platform's. */
 static bool repeats_platforms(const struct vm_record *record, const struct string_entry *setting)
 {
+	if (borrowed_value(record, setting->key))
+		return false;
 	return setting_tag_key(setting->key) && !vm_record_get(record, setting->key) &&
 	       streq(vm_record_beneath(record, setting->key), setting->value);
 }
@@ -444,7 +471,11 @@ int vm_record_check_removals(const struct vm_record *record, const struct vport_
 			return fail_invalid("the tag %.80s belongs to VM %s, and holds for all its "
 					    "NICs: remove it there, or give the NIC another value",
 					    key, vm);
-		if (!string_map_get(&record->vm, setting) && origins_value(record, setting))
+		if (!string_map_get(&record->vm, setting) && borrowed_value(record, setting))
+			return fail_invalid("the tag %.80s of VM %s is that of %s, its original: "
+					    "change it there, or see `dfwctl vm settle`",
+					    key, vm, record->original->name);
+		if (!string_map_get(&record->vm, setting) && machines_value(record, setting))
 			return fail_invalid(
 				"the tag %.80s of VM %s comes from machine %s: remove it "
 				"by `dfwctl machine set`, or give it another value",
@@ -638,6 +669,21 @@ static void write_unannounced(const struct vm_origin *origin, json_t *vport)
 		json_object_del(tags, UNANNOUNCED_TAG);
 }
 
+static void write_original(const struct vm_original *original, json_t *vport)
+{
+	json_t *tags = json_object_get(vport, "tags");
+
+	json_object_del(tags, ORIGINAL_TAG);
+	json_object_del(tags, DOUBT_TAG);
+	if (!original)
+		return;
+	json_object_set_new(tags, ORIGINAL_TAG, json_string(original->name));
+	if (original->quarantined || original->conflicts)
+		json_object_set_new(tags, DOUBT_TAG, json_string(DOUBT_CLOSED));
+	else if (!original->has_rights)
+		json_object_set_new(tags, DOUBT_TAG, json_string(DOUBT_OPEN));
+}
+
 static int derive_from_layers(const struct vm_record *record, const json_t *request,
 			      enum derivation how, struct vport_spec *spec)
 {
@@ -657,6 +703,7 @@ static int derive_from_layers(const struct vm_record *record, const json_t *requ
 			     string_map_get(&record->platform, withheld[i]));
 	settings_write(&settings, json);
 	write_unannounced(record->origin, json);
+	write_original(record->original, json);
 	r = spec_read(spec, json);
 	if (r < 0)
 		return r;
@@ -675,6 +722,16 @@ struct vm_origin *vm_origin_of(struct arena *arena, const struct vport_spec *spe
 	return origin;
 }
 
+struct vm_original *vm_original_of(struct arena *arena, const struct vport_spec *spec)
+{
+	const json_t *json = json_object_get(spec->record, "original");
+	struct vm_original *original = NULL;
+
+	if (!json || record_decode(optional_vm_original, json, arena, &original) < 0)
+		return NULL;
+	return original;
+}
+
 int vm_record_derive(const struct vm_record *record, const json_t *request, enum derivation how,
 		     struct vport_spec *spec)
 {
@@ -682,6 +739,7 @@ int vm_record_derive(const struct vm_record *record, const json_t *request, enum
 	struct vm_record whole = *record;
 
 	whole.origin = vm_origin_of(&arena, spec);
+	whole.original = vm_original_of(&arena, spec);
 	return derive_from_layers(&whole, request, how, spec);
 }
 
@@ -700,5 +758,20 @@ int vm_record_put_origin(struct vport_spec *spec, struct vm_origin *origin)
 		return 0;
 	record = vm_record_of(&arena, spec);
 	record.origin = origin;
+	return derive_from_layers(&record, NULL, vm_record_derivation(spec), spec);
+}
+
+int vm_record_put_original(struct vport_spec *spec, struct vm_original *original)
+{
+	_cleanup_arena_ struct arena arena = {};
+	struct vm_original *present = vm_original_of(&arena, spec);
+	const bool has_tag = tags_get(spec->tags, spec->nr_tags, ORIGINAL_TAG) != NULL;
+	struct vm_record record;
+
+	if (record_equal(optional_vm_original, &present, &original) &&
+	    has_tag == (original != NULL))
+		return 0;
+	record = vm_record_of(&arena, spec);
+	record.original = original;
 	return derive_from_layers(&record, NULL, vm_record_derivation(spec), spec);
 }

@@ -14,7 +14,8 @@
  *	nic       what an operator has set for this NIC alone.
  *
  * While a VM moves in, the tags of the machine outside that it is, its `origin`, lie between the
- * first two. Only vm_record_put_origin() changes that.
+ * first two. Only vm_record_put_origin() changes that. So do the settings that a doubtful VM or a
+ * copy borrows from its `original`, by vm_record_put_original().
  *
  * The operator's layers are kept in the inventory (facts.h). A vport carries the layers from which
  * it was derived, so that any host can derive it anew. In that form, `platform` has only the values
@@ -33,6 +34,18 @@
 	F(string_map, settings, VIEWER, "its tags", .omit_empty = true)
 RECORD_DECLARE(vm_origin, VM_ORIGIN_FIELDS);
 
+#define VM_ORIGINAL_FIELDS(F)                                                                      \
+	F(string, name, VIEWER, "name of the VM that this one may be, or is a copy of")            \
+	F(string_list, vms, VIEWER, "the ids of all such VMs")                                     \
+	F(string_list, records, OPERATOR, "the ids of their records", .omit_empty = true)          \
+	F(boolean, is_copy, VIEWER, "true: such a VM existed beside this one", .omit_empty = true) \
+	F(boolean, has_rights, VIEWER, "true: in a rehearsal; false: it has only their denials",   \
+	  .omit_empty = true)                                                                      \
+	F(boolean, quarantined, VIEWER, "true: such a VM is in quarantine", .omit_empty = true)    \
+	F(boolean, conflicts, VIEWER, "true: a tag would need two values", .omit_empty = true)     \
+	F(string_map, settings, VIEWER, "what it borrows", .omit_empty = true)
+RECORD_DECLARE(vm_original, VM_ORIGINAL_FIELDS);
+
 #define VM_RECORD_FIELDS(F)                                                                       \
 	F(u32, version, TENANT,                                                                   \
 	  "grows with each change by an operator, or of `held`; 0: there was none",               \
@@ -49,6 +62,8 @@ RECORD_DECLARE(vm_origin, VM_ORIGIN_FIELDS);
 	  "the privileged addresses that the VM may take again, and why", .omit_empty = true)     \
 	F(optional_vm_origin, origin, VIEWER,                                                     \
 	  "the machine outside that the VM is, while it moves in", .omit_empty = true)            \
+	F(optional_vm_original, original, VIEWER, "the VM that this one may be, or is a copy of", \
+	  .omit_empty = true)                                                                     \
 	F(boolean, converted, VIEWER, "a follower has taken the vport over, but not written yet", \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_record, VM_RECORD_FIELDS);
@@ -159,5 +174,9 @@ enum derivation vm_record_derivation(const struct vport_spec *spec);
 struct vm_origin *vm_origin_of(struct arena *arena, const struct vport_spec *spec);
 /* Derives the vport anew with this origin, which may be NULL. Returns as spec_read(). */
 int vm_record_put_origin(struct vport_spec *spec, struct vm_origin *origin);
+/* Returns the original that the spec carries, or NULL. */
+struct vm_original *vm_original_of(struct arena *arena, const struct vport_spec *spec);
+/* Derives the vport anew with this original, which may be NULL. Returns as spec_read(). */
+[[nodiscard]] int vm_record_put_original(struct vport_spec *spec, struct vm_original *original);
 
 #endif

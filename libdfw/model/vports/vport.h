@@ -261,6 +261,9 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 /* Sets the profile's name. Returns -EINVAL by fail() if it is invalid. */
 int spec_set_profile(struct vport_spec *spec, const char *profile);
 
+/* Whether the vport has the tag REHEARSAL_TAG. */
+bool spec_is_rehearsed(const struct vport_spec *spec);
+
 struct link_event;
 /* Is the device the tap or macvtap of this guest? See link_shows_guest(). */
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link);

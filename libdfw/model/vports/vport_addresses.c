@@ -298,6 +298,9 @@ int spec_conflict(const struct vport_spec *spec, const struct vport_spec *other)
 	if (strcmp(spec->dev, other->dev) == 0 && spec_names_device(spec) &&
 	    spec_names_device(other))
 		return taken("dev %s belongs to vport %s already", spec->dev, other->name);
+	/* A copy in a rehearsal has the MACs of its original. */
+	if (spec_is_rehearsed(spec) != spec_is_rehearsed(other))
+		return 0;
 	for (size_t i = 0; i < spec->nr_macs; i++)
 		for (size_t k = 0; k < other->nr_macs; k++)
 			if (memcmp(&spec->macs[i], &other->macs[k], sizeof(spec->macs[i])) == 0 &&

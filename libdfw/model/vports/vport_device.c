@@ -3,9 +3,18 @@
 #include "libdfw/model/vports/links.h"
 #include "policy/followed.h"
 #include "libdfw/model/vports/vport_parts.h"
+#include "policy/identity_tags.h"
 
+bool spec_is_rehearsed(const struct vport_spec *spec)
+{
+	return tags_get(spec->tags, spec->nr_tags, REHEARSAL_TAG) != NULL;
+}
+
+/* A copy's MAC is also that of its original, so it tells no device. */
 bool spec_is_tap(const struct vport_spec *spec, const struct link_event *link)
 {
+	if (spec_is_rehearsed(spec))
+		return false;
 	for (size_t i = 0; i < spec->nr_macs; i++)
 		if (link_has_guest(link, spec->macs[i].bytes))
 			return true;
@@ -52,7 +61,9 @@ bool spec_names_device(const struct vport_spec *spec)
 {
 	const bool changes = is_numbered(spec->dev, "vnet") || is_numbered(spec->dev, "macvtap");
 
-	return spec->dev[0] && !spec->found && !(changes && spec->nr_macs);
+	if (!spec->dev[0] || spec->found)
+		return false;
+	return !changes || !spec->nr_macs || spec_is_rehearsed(spec);
 }
 
 bool spec_has_all_devices(const struct vport_spec *spec)

@@ -22,7 +22,7 @@ void spec_take_profile(const struct vport_spec *spec, const struct dfw_profile *
 	config->confirm_until_s = spec->host.confirm_until_s;
 	config->flags &= ~(uint32_t)DFW_VPORT_MONITOR;
 	/* A rule keeps a rehearsal from production. */
-	if (monitors && !is_closed && !tags_get(spec->tags, spec->nr_tags, REHEARSAL_TAG))
+	if (monitors && !is_closed && !spec_is_rehearsed(spec))
 		config->flags |= DFW_VPORT_MONITOR;
 	/* ARP and ND pass a quarantine, so they must not draw other machines' traffic into it. */
 	if (is_closed)

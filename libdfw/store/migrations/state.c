@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists the migrations of state.db. Releases 0.4 to 0.8 have written version 1. */
 #include "libdfw/store/migrations/migrations.h"
+#include "libdfw/store/facts.h"
 #include "libdfw/store/migrations/old_policies.h"
 #include "libdfw/store/migrations/old_vports.h"
 
@@ -41,5 +42,7 @@ const struct db_migration state_db_migrations[] = {
 	{.sql = BLOCKS_SCHEMA
 	 "CREATE TABLE bundles (id INTEGER PRIMARY KEY, checksum INTEGER, blocks BLOB NOT NULL)",
 	 .convert = migrate_texts_to_blocks},
+	/* The index finds a VM's record by its UUID and by each MAC. */
+	{.convert = saved_facts_reindex},
 	{},
 };

@@ -20,7 +20,7 @@ static bool note_outcome(struct syncd *d, struct compared_list *list, bool diffe
 	return true;
 }
 
-/* dfwd's notices and replies arrive in order, so this daemon has heard all that the hashes cover. */
+/* dfwd's notices and replies arrive in order, so this daemon has heard all that is hashed. */
 static void on_hashes(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct syncd *d = data;
