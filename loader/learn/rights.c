@@ -12,6 +12,7 @@
 #include "loader/learn/standby.h"
 #include "loader/learn/vouchers.h"
 #include "loader/realise/save.h"
+#include "loader/vms/originals.h"
 #include "loader/vms/vm_records.h"
 
 /* The values of `held`. The first four say how the VM has got the address. */
@@ -376,12 +377,13 @@ static bool review_vport(struct rights_review *review, struct rights_change *cha
 }
 
 /* The vport of a VM that runs elsewhere, or migrates, knows nothing about its addresses. A
- * quarantined one leaves them to others, but is to get them back. */
+ * quarantined one leaves them to others, but is to get them back. One that borrows another's
+ * settings has no rights of its own. */
 static bool may_record(const struct vport *vport)
 {
 	return vport && vport->ifindex && vport_speaks_for_vm(vport) && !vport->spec->leaving &&
 	       !(vport->config.flags & DFW_VPORT_HELD) && !spec_is_quarantined(vport->spec) &&
-	       spec_has_vm_facts(vport->spec);
+	       spec_has_vm_facts(vport->spec) && !original_may_change(vport->spec);
 }
 
 struct rights_changes rights_review(struct learn *learn, struct arena *arena)

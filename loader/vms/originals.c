@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lends a doubtful guest, or a copy in a rehearsal, the settings of its original. */
 #include "loader/vms/originals.h"
+#include "common/base/addr.h"
 #include "common/base/word_list.h"
 #include "libdfw/store/vm_facts.h"
 #include "libdfw/store/vports.h"
@@ -56,6 +57,21 @@ static void borrow_setting(struct borrower *guest, const char *key, const char *
 	settings_put(guest->arena, &original->settings, key, value);
 }
 
+/* A copy in a rehearsal has no record, so it may take the addresses that its original holds. */
+static void allow_held(struct arena *arena, struct vm_record *record)
+{
+	struct string_list allowed = list_items(arena, string_map_get(&record->vm, "allowed_ips"));
+	struct dfw_addr address;
+
+	list_for_each (held, &record->held)
+		if (allowed.nr < DFW_VPORT_ADDRESSES && vm_held_address(held->key, &address) == 0)
+			string_list_add(arena, &allowed,
+					addr_format(&address, arena_alloc(arena, ADDR_TEXT_LEN)));
+	if (allowed.nr)
+		settings_put(arena, &record->vm, "allowed_ips",
+			     strings_joined(arena, &allowed, ","));
+}
+
 static void borrow_from(struct borrower *guest, const struct facts *facts)
 {
 	struct arena *arena = guest->arena;
@@ -68,6 +84,7 @@ static void borrow_from(struct borrower *guest, const struct facts *facts)
 	guest->original.name = string_or(guest->original.name, ids.items[0].value);
 	list_for_each (setting, &record.nic)
 		settings_put(arena, &record.vm, setting->key, setting->value);
+	allow_held(arena, &record);
 	list_for_each (setting, &record.vm)
 		if (may_borrow(guest, setting))
 			borrow_setting(guest, setting->key, setting->value);

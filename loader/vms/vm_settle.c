@@ -53,8 +53,10 @@ static void inherit(struct heir *heir, const struct facts *facts)
 	struct arena *arena = heir->arena;
 	const struct string_map vm = facts_below(arena, facts, FACT_VM);
 	const struct string_map nics = facts_below(arena, facts, FACT_BOUND_NIC);
+	const struct string_map held = facts_below(arena, facts, FACT_HELD);
 
 	put_missing(heir, FACT_VM, &vm);
+	put_missing(heir, FACT_HELD, &held);
 	list_for_each (nic, &nics) {
 		struct string_entry bound = {heirs_key(heir, facts, nic->key), nic->value};
 		const struct string_map own =
