@@ -8,6 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include <dfw/sweep.h>
+
 #include "loader/kernel/flow_growth.h"
 #include "loader/realise/hits.h"
 #include "loader/realise/live.h"
@@ -599,6 +601,32 @@ static void take_specs(struct revision *revision)
 
 /* ---- Commit ---------------------------------------------------------------------------------- */
 
+static bool raises_timeout(const struct dfw_profile *old, const struct dfw_profile *new)
+{
+	for (size_t state = 0; state < DFW_FLOW_STATES; state++)
+		if (new->timeouts_ns[state] > old->timeouts_ns[state])
+			return true;
+	return false;
+}
+
+/* A flow's expiry follows from its timeout. So one that has expired must go before that rises. */
+[[nodiscard]] static int drop_expired(const struct object *object, const struct vport *vport,
+				      const struct dfw_profile *next)
+{
+	const struct dfw_profile *profile = &vport->config.profile;
+	const size_t nr_flows = 2 * ((size_t)profile->max_flows + profile->max_half_open);
+	int nr_removed = DFW_SWEEP_BATCH;
+
+	if (!(vport->config.flags & DFW_VPORT_READY) || !raises_timeout(profile, next))
+		return 0;
+	for (size_t i = 0; i <= nr_flows / DFW_SWEEP_BATCH && nr_removed >= DFW_SWEEP_BATCH; i++)
+		nr_removed = object_sweep(object, vport->slot, DFW_SWEEP_EXPIRED);
+	if (nr_removed < 0)
+		return fail_errno(nr_removed, "vport %s: cannot remove its expired flows",
+				  vport->spec->name);
+	return 0;
+}
+
 static int replace_maps(struct revision *revision)
 {
 	const struct object *object = revision->realised->object;
@@ -609,7 +637,9 @@ static int replace_maps(struct revision *revision)
 		struct vport *vport = revision->wanted.list[i].vport;
 		const uint32_t maps = vport->maps;
 
-		r = vport_resize(object, vport, revision_profile(revision, i), &batch);
+		r = drop_expired(object, vport, revision_profile(revision, i));
+		if (r == 0)
+			r = vport_resize(object, vport, revision_profile(revision, i), &batch);
 		if (revision->keeps_vports && vport->maps != maps)
 			slot_set_put(&revision->realised->vports->news.unsent, vport->slot, true);
 		if (r < 0)

@@ -8,11 +8,13 @@
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 
-#define DATABASE    "/var/lib/dfw/t/flows.db"
-#define OTHER	    "/etc/dfw/other.dfw"
-#define DAY	    86400
-#define GROUPS	    "group office { 10.77.0.16/28 }\ngroup backend { tag app=db }\n"
-#define RULES	    "closed: drop in service tcp 7009\ntelnet: drop in to backend service tcp 23\n"
+#define DATABASE "/var/lib/dfw/t/flows.db"
+#define OTHER	 "/etc/dfw/other.dfw"
+#define DAY	 86400
+#define GROUPS	 "group office { 10.77.0.16/28 }\ngroup backend { tag app=db }\n"
+#define RULES	 "closed: drop in service tcp 7009\ntelnet: drop in to backend service tcp 23\n"
+#define ASKS_ONLY(timeout) \
+	"profile default { timeout udp-new " timeout " }\ndefault in drop\ndefault out allow\n"
 #define SHORT_NAMES "profile default { timeout other-replied 20s }\n"
 #define RESOLVER    "dns: allow out to 10.77.0.53 service udp 53\n"
 #define OPEN	    GROUPS RULES RESOLVER SHORT_NAMES "default allow\n"
@@ -600,9 +602,10 @@ static void test_limits(void)
 		passes_seconds(5);
 		CHECK(calls_from_many(each, 9013) && resets_many(each));
 		CHECK(has_rows("--local --port 9013", "{'flows':44,'bytes':7040}"));
+		CHECK(dfwctl("status --local") >= 0 && !strstr(printed, "last bytes of flows"));
 		CHECK(shows("-j flow history --local --since 1m", "{'complete':true}"));
 	}
-	TEST("if their last bytes came after that scan, the history says that some are missing")
+	TEST("if their last bytes came after that scan, the history and `status` say so")
 	{
 		struct conversation each[MORE_THAN_TOLD];
 
@@ -611,6 +614,8 @@ static void test_limits(void)
 		CHECK(resets_many(each) && calls_from_many(each, 9014) && resets_many(each));
 		CHECK(has_rows("--local --port 9014", "{'flows':44,'bytes':7000}"));
 		CHECK(shows("flow history --local --since 1m", "h2: 1 events were lost"));
+		passes_seconds(2);
+		CHECK(dfwctl("status --local") >= 0 && strstr(printed, "last bytes of flows"));
 	}
 	TEST("in a flood on one port, the flows that come and go between two scans are counted")
 	{
@@ -791,6 +796,22 @@ static void test_gaps(void)
 			poll(NULL, 0, 700);
 		}
 		CHECK(has_rows("--port 9205", "{'flows':20}") && has_gaps("--since 1h", ""));
+		CHECK(enforces_everywhere(OPEN));
+	}
+	TEST("a flow that has expired does not return when its timeout rises")
+	{
+		struct conversation old = {.vm = 2, .peer = 20, .vm_port = 9206, .peer_port = 53};
+		struct conversation live = {.vm = 2, .peer = 20, .vm_port = 9207, .peer_port = 53};
+
+		CHECK(enforces_everywhere(GROUPS ASKS_ONLY("3s")));
+		on(1);
+		CHECK(datagram(&old, false, 8));
+		poll(NULL, 0, 3050);
+		CHECK(datagram(&live, false, 8));
+		CHECK(enforces_everywhere(GROUPS ASKS_ONLY("1h")));
+		on(1);
+		poll(NULL, 0, 4000);
+		CHECK(!datagram(&old, true, 8) && datagram(&live, true, 8));
 		CHECK(enforces_everywhere(OPEN));
 	}
 	TEST("a crash that loses a denied packet is a gap, and `status` says so; a restart is not")
