@@ -413,6 +413,10 @@ static void code_times(struct model_codec *model, struct rule_times *times)
 	struct codec *codec = model->codec;
 
 	codec_set(codec, model->policy->timed, true);
+	/* The sandbox gets a rule whose zone is lost only with its safe meaning. */
+	codec_set(codec, times->lost_zone, NULL);
+	codec_set(codec, times->written_schedule, (struct hours_list){});
+	codec_set(codec, times->is_written_as_pass, false);
 	if (model->form->with_clock) {
 		codec_plain(codec, times->start);
 		codec_plain(codec, times->end);

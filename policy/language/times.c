@@ -362,9 +362,10 @@ static void replace_by_safe_rule(const struct policy *policy, struct rule *rule)
 		times->is_written_as_pass = true;
 	}
 	times->written_schedule = times->schedule;
-	if (lacks_hours)
-		times->schedule =
-			(struct hours_list){.items = &never, .nr = rule_denies(rule) ? 0 : 1};
+	if (lacks_hours && rule_denies(rule))
+		times->schedule = (struct hours_list){};
+	else if (lacks_hours)
+		times->schedule = (struct hours_list){LIST_ITEMS(&never, 1)};
 }
 
 /* Follows the loss or the return of a rule's zone. Returns whether the rule has changed. */

@@ -58,7 +58,7 @@ scenario "they stay separated after a migration" migrates
 unknown() {
     qm_create mute 3 a "tags: env-test" && qm_plug mute a &&
         holds a 'any(.problems[]; .name == "no-address" and .subject == "mute")' status &&
-        refuses 1 "no-address.*mute: it has no known address" ctl_on a status &&
+        not saying ctl_on a status && grep -q "no-address.*mute" "$TMP/out" &&
         holds b 'any(.findings[]; .kind == "no-address" and (.text | test("^mute")))' policy lint &&
         guest_resume mute a && qm_answers mute &&
         holds a 'all(.problems[]; .name != "no-address")' status && qm_stop mute

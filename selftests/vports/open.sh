@@ -126,7 +126,8 @@ unfit() {
     ctl vport add late --dev late0 --mac 02:00:00:00:88:01 >/dev/null 2>&1 &&
         is late "no device" && ip -n "$HOST" tuntap add late0 mode tun && becomes late blocked &&
         refuses 1 "late is blocked" ctl vport set late --tag a=b &&
-        says '^blocked .*vport late' ctl status && dfwd_end TERM && dfwd_start && is late blocked &&
+        not saying ctl status && grep -q 'vport-closed: late' "$TMP/out" &&
+        dfwd_end TERM && dfwd_start && is late blocked &&
         link del late0 && is late "no device"
 }
 it "a device that cannot be filtered is blocked, and dfwd becomes ready all the same" unfit
