@@ -225,6 +225,9 @@
 	X(LAG, "lag", true, \
 	  "A host lacks changes that the cluster has made.", \
 	  "if it lasts for more than a few seconds, fix the cause; the host then catches up") \
+	X(LOG_FULL, "cluster-log-full", false, \
+	  "The cluster log is at least half full. A full one takes no new list or token.", \
+	  "remove lists that are not needed; upgrade, start or revoke hosts that are old or down") \
 	X(COPY_STUCK, "copy-stuck", true, \
 	  "The flows of a vport do not reach another host.", \
 	  "check the other host's load, and both of dfwsyncd's ports there; until then the VM " \

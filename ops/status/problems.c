@@ -394,7 +394,7 @@ static void judge_identity(struct findings at, const struct member_status *host)
 }
 
 /* The handshake does not tell the hosts of earlier releases apart, so it admits them. */
-#define OLDEST_PEER_RELEASE "0.8"
+#define OLDEST_PEER_RELEASE "0.9"
 
 /* Judges a host that is not known to be down. */
 static void judge_living_host(struct findings at, const struct member_status *host)
@@ -586,6 +586,9 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 			    "vports have more tags or addresses than can be sent to other hosts, "
 			    "so rules there may miss them: %" PRIu64,
 			    cluster->oversized_vports);
+	if (cluster->log_percent >= 50)
+		add_problem(at, PROBLEM_LOG_FULL, "the cluster log is %u %% full",
+			    cluster->log_percent);
 	if (cluster->lost_vports)
 		add_problem(at, PROBLEM_LOST_VPORTS,
 			    "vports of hosts that are down are still in their groups: %" PRIu64,
