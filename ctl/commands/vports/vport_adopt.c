@@ -2,6 +2,7 @@
 /* The command `vport adopt`: adds vports for existing VMs. It runs the hook script of each VM
  * manager as `HOOK list`, which prints a line for each VM that has no vport. */
 #include <limits.h>
+#include <poll.h>
 #include <sys/wait.h>
 
 #include "ops/vports/hook_scripts.h"
@@ -147,6 +148,21 @@ static enum exit_status print_adoption(const json_t *vports, const json_t *resul
 	return print_record(adoption_result, .proposed = proposed, .added = applied.added);
 }
 
+/* A `status` that follows at once would otherwise judge running VMs by a part of their addresses,
+ * and miss a service address without a standby. */
+static void await_learning(const json_t *vports)
+{
+	constexpr int LEARNING_MS = 3000;
+	const json_t *vport;
+	bool learns = false;
+	size_t i;
+
+	json_array_foreach (vports, i, vport)
+		learns |= json_array_size(json_object_get(vport, "ips")) == 0;
+	if (learns)
+		poll(nullptr, 0, LEARNING_MS);
+}
+
 static enum exit_status run_vport_adopt(const struct invocation *call)
 {
 	_cleanup_json_ json_t *vports = json_array(), *result = NULL;
@@ -168,6 +184,8 @@ static enum exit_status run_vport_adopt(const struct invocation *call)
 		status = add_adopted_vports(call, vports, &result);
 	if (status != EXIT_DONE)
 		return status;
+	if (result)
+		await_learning(vports);
 	if (call->json)
 		status = print_adoption(vports, result);
 	else if (result)
