@@ -600,7 +600,16 @@ static void test_restores(void)
 		CHECK(learns(eve, 53) && belongs_to(53, EVE) && status_lacks("10.77.0.53"));
 		CHECK(!learns_briefly(eve, 54) && learns_briefly(eve, 25));
 	}
-	TEST("a stranger does not, even with its MAC")
+	TEST("another host has those rights for it too, even if the VM is described anew")
+	{
+		CHECK(does_on(eve, "vport del nic7"));
+		live(FAILOVER_MS);
+		CHECK(runs("vport add nic7 --vm eve --mac 02:00:00:00:77:07 --tag "
+			   "is=eve,kind=guest"));
+		CHECK(runs("-j vport show nic7") && has_words(printed, "held*10.77.0.53*leased"));
+		CHECK(runs("vport del nic7"));
+	}
+	TEST("a stranger gets none of them, even with its MAC")
 	{
 		CHECK(restores(eve, "--vm mallory"));
 		CHECK(!learns(eve, 53) && !learns_briefly(eve, 25) && !learns_briefly(cyd, 53));
@@ -626,7 +635,6 @@ static void test_restores(void)
 		firsts[53] = NULL;
 		CHECK(!learns_briefly(cyd, 53));
 		live(CONFLICT_MS);
-		CHECK(runs("vport set eve --allow-ip -10.77.0.25"));
 	}
 }
 

@@ -682,6 +682,19 @@ static void test_neighbours(void)
 
 static void test_reject(void)
 {
+	TEST("a frame that all members of NLB get has no answer, since another may be serving it")
+	{
+		static const uint8_t macs[][6] = {{2, 0xbf, 10, 0, 0, 2}, {2, 0xbe, 10, 0, 0, 2}};
+		static const char *const reasons[] = {"reject-silent", "rejected"};
+
+		for (size_t i = 0; i < sizeof(macs) / sizeof(macs[0]); i++) {
+			struct frame f = udp_frame(&peer, &vm, false, 4199, 113, 8);
+
+			memcpy(f.bytes, macs[i], sizeof(macs[i]));
+			host_now_ns += 100000000;
+			CHECK_TEXT(host_reason_names[send_skb(1, DFW_IN, &f, NULL)], reasons[i]);
+		}
+	}
 	TEST("the answer of a reject is well-formed, for every length and family")
 	{
 		const struct strict_options how = {};
