@@ -8,22 +8,24 @@ import sys
 DOCUMENT = "docs/dev/shared-resources.md"
 MAP = r'\b(?!name\b)(\w+)\s+SEC\("\.maps"\)|^DFW_OUTER\((\w+),'
 TABLE = r"CREATE (?:VIRTUAL )?TABLE (?:IF NOT EXISTS )?(\w+)"
-DATABASES = {"libdfw/store/sync_db.c": "sync.db", "libdfw/store/flow_db.c": "flows.db"}
+DATABASES = {"libdfw/store/sync_db.c": ["sync.db"], "libdfw/store/flow_db.c": ["flows.db"],
+             "libdfw/store/migrations/sync.c": ["sync.db"],
+             "libdfw/store/migrations/migrations.h": ["state.db", "sync.db"]}
 
 
 def defined():
     """Returns the pairs (heading of its list, name) of all maps and tables in the sources."""
-    found = set()
+    found, dropped = set(), set()
     for folder in pathlib.Path().iterdir():
         if folder.name in ("build", "selftests", ".git") or not folder.is_dir():
             continue
         for path in folder.rglob("*.[ch]"):
             text = path.read_text()
-            database = DATABASES.get(str(path), "state.db")
             found |= {("BPF maps", "".join(names)) for names in re.findall(MAP, text, re.M)}
             found |= {("Tables of " + database, name) for name in re.findall(TABLE, text)
-                      if f"DROP TABLE {name};" not in text}
-    return found
+                      for database in DATABASES.get(str(path), ["state.db"])}
+            dropped |= set(re.findall(r"DROP TABLE (\w+)", text))
+    return {(heading, name) for heading, name in found if name not in dropped}
 
 
 def listed():

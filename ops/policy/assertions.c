@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Holds a policy to its assertions: before it is written, and while it is active. */
 #include "ops/policy/assertions.h"
+#include "policy/language/syntax.h"
 #include "policy/language/text_write.h"
 #include "ops/policy/preflight.h"
 
@@ -19,6 +20,15 @@ const char *assertion_result_text(struct arena *arena, const struct assertion_re
 	return arena_printf(arena, "%s: %s", text, result->text);
 }
 
+/* A quick look, which saves parsing most policies. */
+static bool may_have_assertions(const struct policy_bundle *bundle)
+{
+	list_for_each (file, &bundle->files)
+		if (strstr(file->text, "assert") || policy_text_is_json(file->text))
+			return true;
+	return false;
+}
+
 /* An invalid policy has no results: dfwd reports its errors. */
 static struct assertion_result_list test_on_hosts(const char *instance, struct arena *arena,
 						  const struct dated_policy *texts,
@@ -27,11 +37,13 @@ static struct assertion_result_list test_on_hosts(const char *instance, struct a
 	_cleanup_json_ json_t *reply = json_object();
 	const struct dfw_context context = {.instance = instance, .reply = reply};
 	const struct policy_bundle own = bundle_of_operator(arena, &texts->bundle);
-	const struct policy *policy = parse_cache_get(arena, cache, &own)->policy;
 	struct assertion_result_list results = {}, unknown = {};
+	const struct policy *policy = NULL;
 	const char *why;
 	int r;
 
+	if (may_have_assertions(&own))
+		policy = parse_cache_get(arena, cache, &own)->policy;
 	if (!policy || !policy->assertions.nr)
 		return results;
 	r = policy_test_in_passing(&context, arena, texts, cache, &results);

@@ -5,6 +5,7 @@
 #include "libdfw/model/etag.h"
 #include "libdfw/model/policy/followed_files.h"
 #include "policy/edit/draft.h"
+#include "policy/language/words.h"
 
 /* ---- Making a change ------------------------------------------------------------------------- */
 
@@ -273,17 +274,53 @@ static void expect_no_other_parts(struct arena *arena, const struct policy *own,
 			policy_change_expect(arena, change, arena_strdup(arena, (*tier)->name));
 }
 
+/* Adds the word after each "tier" of a text, which is far quicker than parsing it. A word that names
+ * no tier does no harm. Returns false if only the parser can tell. */
+static bool find_tier_names(struct arena *arena, const char *text, struct string_list *names)
+{
+	if (policy_text_is_json(text))
+		return false;
+	while ((text = strstr(text, "tier")) && names->nr < MODEL_MAX_TIERS) {
+		const char *name = text + strlen("tier");
+		const size_t gap = strspn(name, " \t\r\"");
+		const size_t length = strcspn(name + gap, " \t\r\n\"{");
+
+		if (gap && length && length <= MODEL_MAX_NAME)
+			string_list_add(arena, names, arena_copy(arena, name + gap, length));
+		text = name;
+	}
+	return !text;
+}
+
+/* Like expect_no_other_parts(), for a policy without tenants. Returns as find_tier_names(). */
+static bool expect_no_parts(struct arena *arena, struct policy_change *change)
+{
+	struct string_list names = {};
+
+	*list_push(arena, &names) = "default";
+	list_for_each (file, &change->whole.files)
+		if (!find_tier_names(arena, file->text, &names))
+			return false;
+	list_for_each (name, &names)
+		if (name_valid(*name))
+			policy_change_expect(arena, change, *name);
+	return true;
+}
+
 int policy_change_check_tenants(struct arena *arena, struct policy_change *change)
 {
 	const struct policy_bundle texts = bundle_of_operator(arena, &change->whole);
-	const struct policy *own = parse_cache_get(arena, &change->parsed, &texts)->policy;
 	_cleanup_draft_ struct policy_draft before = {}, after = {};
+	const struct policy *own;
 	const struct tier *broken;
 	const bool has_tenants = bundle_tenants(arena, &change->whole).nr;
 	const bool may_lag = change->base.object != NULL;
 
 	if (change->conflict)
 		return fail_invalid("%s", change->conflict);
+	if (!has_tenants && (!may_lag || expect_no_parts(arena, change)))
+		return 0;
+	own = parse_cache_get(arena, &change->parsed, &texts)->policy;
 	/* dfwd reports any errors of the operator's part. */
 	if (!own)
 		return 0;

@@ -84,6 +84,14 @@ int revisions_staged(const char *instance, struct arena *arena, struct policy_up
 	return fail(r, "instance '%s': no policy is staged", instance);
 }
 
+static bool has_any_editor(const struct stored_token_map *tokens)
+{
+	list_for_each (token, tokens)
+		if (token->value.role == USER_EDITOR)
+			return true;
+	return false;
+}
+
 static bool has_editor(const struct stored_token_map *tokens, const struct tier *tier)
 {
 	list_for_each (token, tokens)
@@ -106,7 +114,7 @@ struct string_list revisions_delegated_tiers(const char *instance, struct arena 
 		return tiers;
 	if (new_token)
 		list_push(arena, &tokens)->value = *new_token;
-	if (tokens.nr)
+	if (has_any_editor(&tokens))
 		policy = parse_cache_get(arena, cache, bundle)->policy;
 	if (!policy)
 		return tiers;
@@ -235,7 +243,8 @@ static void skip_to(struct history_walk *walk, unsigned int generation)
 /* Returns the generation whose policy was active right before `generation`, or 0. */
 static unsigned int active_before(const char *instance, unsigned int generation)
 {
-	_cleanup_walk_ struct history_walk walk = {.instance = instance, .above = generation};
+	_cleanup_walk_ struct history_walk walk = {
+		.instance = instance, .above = generation, .without_texts = true};
 
 	if (walk_back(&walk) && generation_went_back_to(&walk.saved) && !walk.saved.confirm->began)
 		return MIN(generation_went_back_to(&walk.saved), walk.above);
