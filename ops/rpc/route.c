@@ -270,7 +270,7 @@ static struct coded_error outcome_code(const struct query_outcome *outcome)
 		return *CODED(TRUNCATED);
 	if (outcome->status == -EBUSY)
 		return *CODED(BUSY);
-	if (outcome->status == -EACCES)
+	if (outcome->status == -EACCES || outcome->status == -ENOSYS)
 		return *CODED(OTHER);
 	return *CODED(HOST_SILENT);
 }
