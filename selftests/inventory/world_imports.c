@@ -291,6 +291,16 @@ static void test_netbox(void)
 				   "VM vm1 changed: -role=web +role=db*vm1 added"));
 		CHECK(stands(0, 46, NAS));
 	}
+	TEST("a row finds a VM of another name by its UUID")
+	{
+		const char *uuid = "5d1b7c02-3f41-4c6e-9a57-000000000049";
+
+		CHECK(adds_guest("domain", 49, text("--ip 10.77.0.49 --vm-id libvirt/%s", uuid)));
+		CHECK(writes(ROWS, text("name,uuid,role\nrenamed,%s,nas\n", uuid)));
+		CHECK(shows("vm import " ROWS " --tag role", "VM domain changed") &&
+		      stands(0, 49, NAS));
+		CHECK(does("vport del domain"));
+	}
 	CHECK(does("vport del planned"));
 	delete_machines();
 }

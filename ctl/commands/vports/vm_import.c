@@ -13,6 +13,8 @@
 #include "libdfw/model/vports/identity.h"
 #include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vm.h"
+#include "libdfw/model/vports/vm_identity.h"
+#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 #include "ops/vports/vms.h"
 #include "ctl/commands/vports/vport.h"
@@ -49,7 +51,7 @@ struct vm_import {
 	const char *file;
 	struct hash_table vms_by_name;	  /* struct vm_matches, by name and by id */
 	struct hash_table vms_by_stem;	  /* struct vm_info */
-	struct hash_table vms_by_mac;	  /* struct vm_matches */
+	struct hash_table vms_by_mac;	  /* struct vm_matches, by MAC and by UUID */
 	struct hash_table vms_by_machine; /* struct vm_info, by the machine that each is or was */
 	struct hash_table gone_vms;	  /* struct vm_info, by the stem of its name and by id */
 	struct hash_table vm_addresses;	  /* struct string_list by id; only if names repeat */
@@ -132,11 +134,23 @@ static struct string_list macs_of_vm(struct arena *arena, const struct vm_info *
 	return all;
 }
 
+static const char *uuid_of_vm(struct arena *arena, const struct vm_info *vm)
+{
+	return string_or(string_map_get(&vm->in_force.tags, UUID_TAG),
+			 identity_uuid_of_id(arena, vm->id));
+}
+
 static void index_origin(struct vm_import *import, struct vm_info *vm)
 {
 	const char *machine = string_map_get(&vm->in_force.tags, MACHINE_TAG);
 	const struct string_list macs = macs_of_vm(import->arena, vm);
+	const char *uuid = uuid_of_vm(import->arena, vm);
 
+	/* A row is never about a copy, which has its original's MAC and UUID. */
+	if (vm_id_is_rehearsed(vm->id) || string_map_get(&vm->in_force.tags, DOUBT_TAG))
+		return;
+	if (uuid)
+		index_vm(import->arena, &import->vms_by_mac, uuid, vm);
 	if (machine)
 		hash_table_add_name(import->arena, &import->vms_by_machine, machine, vm);
 	list_for_each (mac, &macs)
@@ -388,21 +402,38 @@ static void plan_machine(struct vm_import *import, struct machine_row *row)
 		use_for_machine(import, row);
 }
 
-/* Of a VM and its copies, the row means the one that it names. */
-static const struct vm_info *vm_with_mac(const struct vm_import *import, const struct asset *asset)
+/* An export's UUID may be its hypervisor's own, so one that differs from the VM's says nothing. A
+ * tenant can choose its guest's MAC and UUID, so such a guest gets only a row with its name. */
+static bool row_describes(struct arena *arena, const struct asset *asset, const struct vm_info *vm)
 {
-	const struct identity seen = {.macs = asset->macs, .name = asset->name};
+	const struct identity seen = {
+		.uuid = asset->uuid, .macs = asset->macs, .name = asset->name};
+	struct identity known = {.macs = macs_of_vm(arena, vm), .name = vm->name};
+
+	if (string_map_get(&vm->in_force.tags, OWNERS_TAG) && !streq(vm->name, asset->name))
+		return false;
+	if (streq(uuid_of_vm(arena, vm), asset->uuid))
+		known.uuid = asset->uuid;
+	return identity_judge(&known, PRESENCE_DEFINED, &seen) == IDENTITY_SAME;
+}
+
+/* Finds a VM by the row's UUID or MACs. Of a VM and its copies, it means the one that it names. */
+static const struct vm_info *vm_of_row(const struct vm_import *import, const struct asset *asset)
+{
+	struct string_list keys = {};
 	const struct vm_info *found = NULL;
 
-	list_for_each (mac, &asset->macs) {
-		const struct vm_matches *vms = hash_table_find_name(&import->vms_by_mac, *mac);
+	if (asset->uuid)
+		*list_push(import->arena, &keys) = asset->uuid;
+	list_for_each (mac, &asset->macs)
+		*list_push(import->arena, &keys) = *mac;
+	list_for_each (key, &keys) {
+		const struct vm_matches *vms = hash_table_find_name(&import->vms_by_mac, *key);
 
 		for (size_t i = 0; vms && i < vms->nr; i++) {
 			const struct vm_info *vm = vms->items[i];
-			const struct identity known = {.macs = macs_of_vm(import->arena, vm),
-						       .name = vm->name};
 
-			if (identity_judge(&known, PRESENCE_DEFINED, &seen) != IDENTITY_SAME)
+			if (!row_describes(import->arena, asset, vm))
 				continue;
 			if (!found || streq(vm->name, asset->name) || streq(vm->id, asset->name))
 				found = vm;
@@ -471,7 +502,7 @@ static void plan_row(struct vm_import *import, struct machine_row *row)
 	const char *machine = row->known ? row->known->machine.name : asset->name;
 	const struct vm_matches *vms = hash_table_find_name(&import->vms_by_name, asset->name);
 	const struct vm_info *moved = hash_table_find_name(&import->vms_by_machine, machine);
-	const struct vm_info *copy = row->known ? NULL : vm_with_mac(import, asset);
+	const struct vm_info *copy = row->known ? NULL : vm_of_row(import, asset);
 
 	/* The other hypervisor lists an original until it is deleted, with the tags that it had. */
 	if (moved && !row->known && asset->is_from_hypervisor) {

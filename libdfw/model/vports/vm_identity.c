@@ -8,8 +8,7 @@
 
 #define LIBVIRT_ID "libvirt/"
 
-/* A domain's id is its SMBIOS UUID. */
-static const char *uuid_of_id(struct arena *arena, const char *id)
+const char *identity_uuid_of_id(struct arena *arena, const char *id)
 {
 	if (!begins_with(id, LIBVIRT_ID))
 		return nullptr;
@@ -55,7 +54,8 @@ struct identity identity_of_spec(struct arena *arena, const struct vport_spec *s
 				    .name = nic.vm,
 				    .owners = owners_of(arena, spec)};
 
-	identity.uuid = string_or(tag_of(arena, spec, UUID_TAG), uuid_of_id(arena, identity.id));
+	identity.uuid =
+		string_or(tag_of(arena, spec, UUID_TAG), identity_uuid_of_id(arena, identity.id));
 	if (has_telling_macs(spec))
 		identity.macs = list_items(arena, string_map_get(&record.platform, "macs"));
 	return identity;
@@ -75,7 +75,7 @@ struct identity identity_of_facts(struct arena *arena, const struct facts *facts
 		identity.name = bound->value;
 	}
 	if (!identity.uuid)
-		identity.uuid = uuid_of_id(arena, identity.id);
+		identity.uuid = identity_uuid_of_id(arena, identity.id);
 	list_for_each (nic, &nics)
 		if (!begins_with(nic->key, "id:"))
 			*list_push(arena, &identity.macs) = nic->key;

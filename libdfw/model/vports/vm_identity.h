@@ -26,4 +26,7 @@ struct identity identity_of_spec(struct arena *arena, const struct vport_spec *s
 /* Returns the identity of a merged record's VM. Of its ids it takes `id`, or else the first. */
 struct identity identity_of_facts(struct arena *arena, const struct facts *facts, const char *id);
 
+/* Returns the SMBIOS UUID that a VM's id contains, as that of a libvirt domain does, or NULL. */
+const char *identity_uuid_of_id(struct arena *arena, const char *id);
+
 #endif
