@@ -48,6 +48,15 @@ static long log_bytes(void)
 	return atol(host_sql(SYNC_DB, "SELECT sum(length(line)) FROM log"));
 }
 
+static void check_refreshes(int nr, long one_list)
+{
+	for (int i = 0; i < nr; i++) {
+		CHECK(refreshes());
+		CHECK_LT(log_bytes(), 3 * one_list);
+	}
+	printf("# one list: %ld bytes; in the end: %ld\n", one_list, log_bytes());
+}
+
 static bool has_only_lasting_blocks(int number)
 {
 	on(number);
@@ -159,11 +168,7 @@ int main(void)
 	TEST("after each refresh, the log is at most three times the list")
 	{
 		on(0);
-		while (nr_refreshes < (check_quickly() ? 6 : 100)) {
-			CHECK(refreshes());
-			CHECK_LT(log_bytes(), 3 * one_list);
-		}
-		printf("# one list: %ld bytes; in the end: %ld\n", one_list, log_bytes());
+		check_refreshes(6, one_list);
 		CHECK(has_only_lasting_blocks(0) && !reaches(UNBLOCKED, 1, 7000));
 	}
 	TEST("hosts that were away get the same blocks, and no restatement undoes the unblocking")
@@ -175,6 +180,15 @@ int main(void)
 			CHECK(has_only_lasting_blocks(i) &&
 			      soon_reaches(UNBLOCKED, i + 1, 7000, true));
 		CHECK(soon_shows("status", ""));
+	}
+	TEST("the survivors of many refreshes are merged, also while a host that is no operator is "
+	     "away")
+	{
+		stop_syncd(2);
+		on(0);
+		check_refreshes(check_quickly() ? 1 : 100, one_list);
+		start_syncd(2);
+		CHECK(until(sees_all) && has_only_lasting_blocks(2));
 	}
 	TEST("a change of VMs that cannot be read fails `status`, until its host replaces it")
 	{
