@@ -4,6 +4,7 @@
 
 #include "bpf/names/dns_guard.h"
 #include "bpf/track/lost_flow.h"
+#include "bpf/bypass.h"
 #include "bpf/capture.h"
 #include "bpf/deferred_drop.h"
 #include "bpf/monitor.h"
@@ -94,7 +95,7 @@ static __always_inline int give_verdict(context_t *ctx, struct packet *p,
 		action = steering_send(ctx, p, action);
 	if (config->flags & DFW_VPORT_LEADING && action == TC_ACT_UNSPEC)
 		ctx->mark = REJECT_MARK;
-	return packet_leave(action);
+	return leave_vport(ctx, p, config, action);
 }
 
 #endif

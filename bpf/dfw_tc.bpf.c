@@ -193,27 +193,46 @@ int dfw_refused(struct __sk_buff *skb)
 	return losses[skb->len];
 }
 
+/* After a vport has passed a packet from its VM, and at the ingress of an uplink that dfwd has
+ * found by itself. */
+SEC("tc")
+int dfw_bypass(struct __sk_buff *skb)
+{
+	return bypass_frame(skb);
+}
+
+/* The egress of such an uplink. */
+SEC("tc")
+int dfw_path_end(struct __sk_buff *skb)
+{
+	if (unlikely(path_marked(skb)))
+		path_learn(skb, NULL, 0);
+	return TC_ACT_UNSPEC;
+}
+
 /* An instance knows its programs by the maps that they refer to. */
 static __always_inline void refer_to_instance(void)
 {
 	__asm__ volatile("" : : "r"(&path_state));
 }
 
+/* The two hooks of an uplink that an operator has added. XDP needs paths without the bypass, too. */
 SEC("tc")
 int dfw_wire_in(struct __sk_buff *skb)
 {
 	refer_to_instance();
 	path_mark(skb);
+	if (bypass_epoch(context_now_ns()))
+		context_tail_call(skb, &slow_path, DFW_PROGRAM_BYPASS);
 	return TC_ACT_UNSPEC;
 }
 
-/* Hides another uplink's mark from this one's queueing discipline. */
 SEC("tc")
 int dfw_wire_out(struct __sk_buff *skb)
 {
 	refer_to_instance();
 	if (path_marked(skb))
-		skb->tc_index = 0;
+		path_learn(skb, NULL, 0);
 	return TC_ACT_UNSPEC;
 }
 

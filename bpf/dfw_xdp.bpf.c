@@ -167,7 +167,7 @@ static __always_inline enum dfw_outcome choose_outcome(struct xdp_md *ctx)
 	struct ethernet ethernet;
 	struct dfw_path_key key;
 	struct packet *p;
-	const struct dfw_path *path;
+	struct dfw_path path;
 	__u16 vlan = 0;
 
 	if (!lease || dfw_lease_blocker(lease, now_ns))
@@ -185,16 +185,15 @@ static __always_inline enum dfw_outcome choose_outcome(struct xdp_md *ctx)
 	} else if (ethernet.type != bpf_htons(ETH_P_IP) && ethernet.type != bpf_htons(ETH_P_IPV6)) {
 		return DFW_OUTCOME_ETHERTYPE;
 	}
-	key = path_key(uplink_ifindex, vlan, &ethernet);
-	path = path_find(&key, now_ns);
-	if (!path)
+	key = path_key(uplink_ifindex, vlan, ethernet.destination);
+	if (!path_find(&key, now_ns, DFW_PATH_LIFETIME_NS, &path) || path.slot >= DFW_MAX_VPORTS)
 		return DFW_OUTCOME_UNLEARNT;
-	p = packet_enter(PACKET_INDEX_TRAFFIC, DFW_IN, path->slot);
+	p = packet_enter(PACKET_INDEX_TRAFFIC, DFW_IN, path.slot);
 	if (!p)
 		return DFW_OUTCOME_NOT_READY;
-	if (vlan == path->vlan)
+	if (vlan == path.vlan)
 		return decide(ctx, p, true);
-	return path->vlan ? DFW_OUTCOME_TAGS : decide_untagged(ctx, p, &ethernet, tag);
+	return path.vlan ? DFW_OUTCOME_TAGS : decide_untagged(ctx, p, &ethernet, tag);
 }
 
 SEC("xdp")

@@ -161,11 +161,10 @@ static __always_inline bool fast_read(context_t *ctx, struct fast_path *fast, st
 	return true;
 }
 
-/* Is this a valid IPv4 header, without options and not of a fragment? Sets p->headers.bytes. */
+/* Like ip4_is_plain, and sets p->headers.bytes. */
 static __always_inline bool fast_check_ip4(const struct ip4 *ip, struct packet *p)
 {
-	if (unlikely(ip->version_ihl != 0x45 || ip->fragment & bpf_htons(IP4_MORE | IP4_OFFSET) ||
-		     !checksum_right(checksum_words((const __u32 *)ip, sizeof(*ip) / 4))))
+	if (unlikely(!ip4_is_plain(ip)))
 		return false;
 	p->headers.bytes = bpf_ntohs(ip->total_bytes);
 	return p->headers.bytes >= sizeof(*ip);

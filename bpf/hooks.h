@@ -2,12 +2,10 @@
 #ifndef DFW_BPF_HOOKS_H
 #define DFW_BPF_HOOKS_H
 
-#include <dfw/tail_calls.h>
-
+#include "bpf/bypass.h"
 #include "bpf/fast_path.h"
 #include "bpf/own_host.h"
 #include "bpf/parse/offload.h"
-#include "bpf/path.h"
 #include "bpf/reject.h"
 
 /* Where a packet enters: finds the device's vport, tries the fast path, and hands the rest to the
@@ -61,16 +59,6 @@ static __always_inline int pass_own_frame(context_t *ctx, const __u32 direction)
 	}
 	return direction == DFW_IN ? bpf_redirect(ctx->ifindex, BPF_F_INGRESS) : TC_ACT_UNSPEC;
 }
-
-/* The programs that all hooks share. So each is verified only once, and a packet between two VMs
- * finds the code in the CPU's caches at its second vport. Each loaded build has its own copy of
- * this map, so a tail call never crosses into another build. */
-struct {
-	__uint(type, BPF_MAP_TYPE_PROG_ARRAY);
-	__uint(max_entries, DFW_PROGRAMS);
-	__type(key, __u32);
-	__type(value, __u32);
-} slow_path SEC(".maps");
 
 /* On kernels that preempt BPF programs, per-CPU data do not survive a tail call. Only these words
  * of skb->cb do. */
@@ -167,15 +155,16 @@ static __always_inline int try_fast_path(context_t *ctx)
 		     !fast_parse(ctx, &fast, p, config, direction) ||
 		     !sum_and_offload_ok(ctx, &fast, p, config)))
 		return hand_over(ctx, p, DFW_PROGRAM_PARSE);
+	if (direction == DFW_IN && unlikely(path_marked(ctx)) &&
+	    !(config->flags & (DFW_VPORT_HOST | DFW_VPORT_REVERSED)))
+		path_learn(ctx, config, p->slot);
 	if (fast_may_pass(p, direction)) {
 		flow = flow_find(p->slot, &p->key);
 		if (likely(flow && fast_pass(ctx, p, flow, config, direction)))
-			return packet_leave(TC_ACT_UNSPEC);
+			return leave_vport(ctx, p, config, TC_ACT_UNSPEC);
 		if (!flow)
 			p->flags |= PACKET_NO_FLOW;
 	}
-	if (direction == DFW_IN && unlikely(path_marked(ctx)))
-		path_learn(ctx, p, config);
 	/* The packet is neither a fragment nor ICMP, so these are the only guards that it needs. */
 	if (!dhcp_server_speaks(p) && !(config->flags & DFW_VPORT_HOST) &&
 	    !dns_guarded(p, config)) {
@@ -205,6 +194,9 @@ static __always_inline int enter_at_guest(context_t *ctx, const __u32 direction)
 {
 	__u32 slot;
 
+	/* A container could otherwise forge the mark of a path. */
+	if (direction == DFW_OUT)
+		ctx->tc_index = 0;
 	if (unlikely((ctx->mark | 1) == DFW_MARK_PASS))
 		return pass_own_frame(ctx, direction);
 	slot = vport_slot(ctx->ifindex);

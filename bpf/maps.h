@@ -3,6 +3,7 @@
 #define DFW_BPF_MAPS_H
 
 #include <dfw/staged_policy.h>
+#include <dfw/bypass.h>
 #include <dfw/capture.h>
 #include <dfw/change.h>
 #include <dfw/deadline.h>
@@ -336,6 +337,28 @@ struct {
 	__type(key, struct dfw_path_key);
 	__type(value, struct dfw_path);
 } paths SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct dfw_bypass);
+} bypass_lease SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_HASH);
+	__uint(max_entries, DFW_MAX_BYPASS_PORTS);
+	__uint(map_flags, BPF_F_NO_PREALLOC);
+	__type(key, __u32);
+	__type(value, struct dfw_bypass_port);
+} bypass_ports SEC(".maps");
+
+struct {
+	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
+	__uint(max_entries, 1);
+	__type(key, __u32);
+	__type(value, struct dfw_bypass_counts);
+} bypass_counts SEC(".maps");
 
 struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);

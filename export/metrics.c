@@ -240,6 +240,21 @@ static uint64_t events_lost(const char *instance)
 	return sum;
 }
 
+static void print_bypass(FILE *out, const char *instance)
+{
+	struct dfw_bypass_counts counts;
+	struct dfw_bypass state;
+
+	if (view_bypass(instance, &state, &counts) < 0)
+		return;
+	print_gauge(out, "dfw_bypass_devices", "Devices at which the bypass is on.",
+		    state.nr_admitted);
+	print_head(out, "dfw_bypass_frames_total", "counter",
+		   "Frames that went on from a device while the bypass was on, by their way.");
+	fprintf(out, "dfw_bypass_frames_total{way=\"bypass\"} %llu\n", counts.bypassed);
+	fprintf(out, "dfw_bypass_frames_total{way=\"kernel\"} %llu\n", counts.left);
+}
+
 static void print_guard_drops(FILE *out, const char *instance)
 {
 	_cleanup_json_ json_t *drops = NULL;
@@ -380,6 +395,7 @@ static void print_instance(FILE *out, const char *instance, const struct dfw_rev
 	print_head(out, "dfw_events_lost_total", "counter",
 		   "Events that were lost. Their flows and drops are missing from the exports.");
 	fprintf(out, "dfw_events_lost_total %" PRIu64 "\n", events_lost(instance));
+	print_bypass(out, instance);
 	print_guard_drops(out, instance);
 }
 

@@ -191,6 +191,9 @@ static void connect_parts(struct dfwd *d)
 	d->uplinks.hooks = &d->hooks;
 	d->uplinks.vports = &d->vports;
 	d->uplinks.events = &d->events;
+	d->bypass.vports = &d->vports;
+	d->bypass.guards = &d->bridge_guard.scan;
+	d->bypass.loop = &d->loop;
 	d->enforcer.hooks = &d->hooks;
 	d->enforcer.vports = &d->vports;
 	d->enforcer.events = &d->events;
@@ -572,6 +575,7 @@ static void reload(struct dfwd *d)
 		 * as long as its device. */
 		devices_scan(&d->devices);
 		bridge_guard_configure(&d->bridge_guard);
+		bypass_stop(&d->bypass);
 		log_notice("configuration read again");
 	}
 	notify("READY=1");
@@ -602,6 +606,7 @@ static void handle_tick(struct dfwd *d)
 	consume(d);
 	repair_tick(&d->repair);
 	bridge_guard_tick(&d->bridge_guard);
+	bypass_tick(&d->bypass);
 	flow_log_tick(&d->flow_log);
 	flow_log_send_replies(&d->flow_log);
 	sweep_some(&d->sweep);
@@ -741,6 +746,7 @@ int daemon_run(struct dfwd *d)
 
 void daemon_stop(struct dfwd *d)
 {
+	bypass_close(&d->bypass);
 	early_block_end(&d->early_block);
 	control_close(d);
 	cluster_link_close(d);

@@ -37,6 +37,13 @@ struct vlan_tag {
 #define IP4_OPTION_STRICT_ROUTE 137
 #define IP4_OPTION_ROUTER_ALERT 148
 
+/* Is this a valid IPv4 header, without options and not of a fragment? */
+static __always_inline bool ip4_is_plain(const struct ip4 *ip)
+{
+	return ip->version_ihl == 0x45 && !(ip->fragment & bpf_htons(IP4_MORE | IP4_OFFSET)) &&
+	       checksum_right(checksum_words((const __u32 *)ip, sizeof(*ip) / 4));
+}
+
 struct ip6 {
 	__be32 version_class_flow;
 	__be16 payload_bytes;

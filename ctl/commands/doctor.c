@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* doctor: the problems of this host and of the cluster. */
 #include "ops/rpc/instance.h"
+#include "libdfw/pins/view.h"
 #include "ops/status/problems.h"
 #include "ctl/cli/api_probe.h"
 #include "ctl/cli/client.h"
@@ -71,6 +72,28 @@ static void check_api(const char *instance, struct arena *arena,
 	problems_sort(problems);
 }
 
+static void print_bypass(const char *instance)
+{
+	char device[DEVICE_NAME_LEN];
+	struct dfw_bypass_counts counts;
+	struct dfw_bypass state;
+
+	if (view_bypass(instance, &state, &counts) < 0)
+		return;
+	if (!state.cause) {
+		puts("the bypass is on");
+		return;
+	}
+	if (state.nr_admitted)
+		printf("the bypass is on at %u of %u devices, but", state.nr_admitted,
+		       state.nr_devices);
+	else
+		printf("the bypass is");
+	printf(" off%s%s: %s", state.device[0] ? " at " : "",
+	       device_name_text(state.device, device), bypass_cause_text(state.cause));
+	printf(state.table[0] ? " (%s)\n" : "%s\n", state.table);
+}
+
 static enum exit_status list_problems(const struct invocation *call)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -87,6 +110,8 @@ static enum exit_status list_problems(const struct invocation *call)
 		status = print_problems(call, &problems);
 	if (status != EXIT_DONE)
 		return status;
+	if (!call->json && !remote_api_in_use())
+		print_bypass(call->instance);
 	return status_by_problems(&problems);
 }
 
@@ -112,7 +137,8 @@ const struct command doctor_command = {
 	.help = "check this host and the cluster, and give advice",
 	.details = "Lists the problems of `status`, even without dfwd. It adds the warnings of all "
 		   "hosts, a complete comparison of their kernels with the policy, and a test of "
-		   "this host's dfw-api. It exits with 1 if there is an error.",
+		   "this host's dfw-api. It exits with 1 if there is an error. The last line says "
+		   "whether this host's bypass is on, or the first cause against it.",
 	.operation = "doctor",
 	.run = run_doctor,
 };

@@ -47,6 +47,8 @@
  *   tombstones            HASH struct dfw_tombstone_key -> struct dfw_tombstone
  *   exchange          ARRAY struct dfw_exchange
  *   paths             LRU_HASH struct dfw_path_key -> struct dfw_path
+ *   bypass_lease, bypass_ports, bypass_counts
+ *                     see <dfw/bypass.h>
  *   path_state        ARRAY struct dfw_xdp_lease
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_outcomes     PERCPU_ARRAY struct dfw_outcome_counters
@@ -55,7 +57,7 @@
  *   inspection_windows, inspected_segments
  *                     LRU_HASH, likewise
  *   programs/         out, in, sweep, exchange, wire_in, wire_out, host_in, host_out, reclass,
- *                     ips_in, ips_out
+ *                     ips_in, ips_out, bypass, path_end
  *   builds/HASH/      the same programs, and their PROG_ARRAY slow_path
  *   uplinks/NAME/     xdp (the program), link_in, link_out
  *   host/IFINDEX/     link_in, link_out of the vport that protects the host on all devices
@@ -80,7 +82,7 @@
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */
-#define DFW_LAYOUT_VERSION 30
+#define DFW_LAYOUT_VERSION 31
 #endif
 /* The oldest layout version with the present format of flows. An upgrade can keep the flows only if
  * the previous build has this number; dfwd refuses other pins. */

@@ -4,27 +4,46 @@
 
 #include <dfw/types.h>
 
-/* A path tells an uplink's XDP program which vport the bridge delivers a frame to. It is learnt
- * from a frame that has crossed the bridge, and expires after this time. */
+/* A path is what the kernel has done with a frame that came in at a device for a MAC. XDP finds a
+ * frame's vport by it, and the bypass its exit. It expires after this time. */
 #define DFW_PATH_LIFETIME_NS 1000000000ULL
 
-#define DFW_MAX_PATHS	4096
+#define DFW_MAX_PATHS	8192
 #define DFW_MAX_UPLINKS 16
 
+/* In place of a VLAN id, plus 1 for IPv6: the packet is routed, and the MAC is its next hop's. */
+#define DFW_PATH_ROUTED 0x1000
+
 struct dfw_path_key {
-	__u32 ifindex; /* the uplink's device */
-	__u8 destination[6];
-	__u16 vlan; /* VLAN id on the wire, 0 for untagged */
-};
-DFW_ASSERT_SIZE(struct dfw_path_key, 12);
+	__u32 ifindex; /* the entry */
+	__u32 zero;
+	__u8 mac[6];
+	__u16 vlan; /* VLAN id at the entry, 0 for untagged */
+} __attribute__((aligned(8)));
+DFW_ASSERT_SIZE(struct dfw_path_key, 16);
 
 struct dfw_path {
 	__u64 until_ns; /* CLOCK_MONOTONIC */
-	__u32 slot;
-	__u16 vlan; /* VLAN id of the frame's tag at the vport, 0 for untagged */
-	__u16 zero;
+	__u32 ifindex;	/* the exit. If it is the entry, the MAC has sent from there. */
+	__u32 epoch;	/* of the bypass, see <dfw/bypass.h>; 0: it must not use the path */
+	__u32 mtu;	/* of the exit */
+	__u16 slot;	/* of the exit's vport if that has the MAC, or DFW_MAX_VPORTS */
+	__u16 vlan;	/* VLAN id at the exit, 0 for untagged */
+	__u64 seal;	/* dfw_path_seal() */
 };
-DFW_ASSERT_SIZE(struct dfw_path, 16);
+DFW_ASSERT_SIZE(struct dfw_path, 32);
+
+/* A checksum. The kernel may reuse an element for another path while a packet still reads it. */
+DFW_INLINE __u64 dfw_path_seal(const struct dfw_path_key *key, const struct dfw_path *path)
+{
+	__u64 words[5];
+
+	__builtin_memcpy(words, key, sizeof(*key));
+	__builtin_memcpy(words + 2, path, sizeof(*path) - sizeof(path->seal));
+	return words[0] * 0x9e3779b97f4a7c15ULL + words[1] * 0xbf58476d1ce4e5b9ULL +
+	       words[2] * 0x94d049bb133111ebULL + words[3] * 0xff51afd7ed558ccdULL +
+	       words[4] * 0xc4ceb9fe1a85ec53ULL;
+}
 
 /* Why XDP leaves all frames of an uplink to the vports. X(enumerator, name, meaning) */
 #define DFW_XDP_BLOCKERS(X)                                                                \

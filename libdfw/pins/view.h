@@ -11,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include <dfw/bypass.h>
 #include <dfw/flow.h>
 #include <dfw/maps.h>
 #include <dfw/path.h>
@@ -59,6 +60,11 @@ int view_blocker(const char *instance, uint32_t number);
 const char *xdp_blocker_text(enum dfw_xdp_blocker blocker);
 /* Reads what XDP has done with the frames of uplink `number`, summed over all CPUs. */
 int view_outcomes(const char *instance, uint32_t number, struct dfw_outcome_counters *counters);
+
+/* Reads the state of the bypass. Without a valid lease, no device counts as admitted. */
+[[nodiscard]] int view_bypass(const char *instance, struct dfw_bypass *state,
+			      struct dfw_bypass_counts *counts);
+const char *bypass_cause_text(enum dfw_bypass_cause cause);
 
 struct view_rule {
 	struct dfw_rule_info info;

@@ -1,5 +1,5 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Reads the uplinks' hooks and counters from the pinned maps. */
+/* Reads the uplinks' hooks and counters, and the state of the bypass, from the pinned maps. */
 #include "common/base/util.h"
 #include "libdfw/pins/view_pins.h"
 
@@ -43,4 +43,32 @@ int view_outcomes(const char *instance, uint32_t number, struct dfw_outcome_coun
 	if (fd < 0)
 		return fd;
 	return percpu_sum(fd, number, counters, sizeof(*counters));
+}
+
+int view_bypass(const char *instance, struct dfw_bypass *state, struct dfw_bypass_counts *counts)
+{
+	_cleanup_close_ int fd = instance_map_open(instance, "bypass_counts", sizeof(*counts));
+	int r = fd < 0 ? fd : percpu_sum(fd, 0, counts, sizeof(*counts));
+
+	if (r == 0)
+		r = instance_map_read(instance, "bypass_lease", 0, state, sizeof(*state));
+	if (r < 0)
+		return r;
+	state->device[sizeof(state->device) - 1] = '\0';
+	state->table[sizeof(state->table) - 1] = '\0';
+	if (monotonic_ns() >= state->until_ns && (state->nr_admitted || !state->cause))
+		*state = (struct dfw_bypass){.nr_devices = state->nr_devices,
+					     .cause = DFW_BYPASS_UNWATCHED};
+	return 0;
+}
+
+const char *bypass_cause_text(enum dfw_bypass_cause cause)
+{
+	static const char *const texts[] = {
+#define CAUSE_TEXT(symbol, help) help,
+		DFW_BYPASS_CAUSES(CAUSE_TEXT)
+#undef CAUSE_TEXT
+	};
+
+	return cause < DFW_BYPASS_CAUSE_COUNT ? texts[cause] : "?";
 }

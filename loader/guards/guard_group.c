@@ -81,6 +81,8 @@ int guard_group_assign(struct guard_scan *scan, bool loaded)
 			if (!loaded && !is_blocked)
 				continue;
 		}
+		if (wanted == DEFAULT_GROUP)
+			object_stop_bypass(scan->vports->object);
 		r = move_device(link, wanted);
 		if (r < 0)
 			error = r;

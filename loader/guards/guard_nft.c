@@ -92,9 +92,11 @@ static uint64_t hash_guard_sets(const struct guard_table *table, const char *nam
 static int load_guard_table(struct bridge_guard *guard, size_t i, const char *text, bool quiet)
 {
 	const struct guard_table *table = &guard_tables[i];
-	const int r = nft_run(guard->instance->run_dir, text, quiet);
 	char name[NAME_MAX];
+	int r;
 
+	object_stop_bypass(guard->vports->object);
+	r = nft_run(guard->instance->run_dir, text, quiet);
 	guard_table_name(table, guard->instance->name, name);
 	guard->tables[i].sets = hash_guard_sets(table, name);
 	/* If the version stays unknown, the table is merely loaded again. */

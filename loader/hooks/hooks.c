@@ -155,6 +155,16 @@ static int tcx_attach(uint32_t ifindex, bool egress, int program, uint32_t index
 	return link;
 }
 
+int hooks_link_last(uint32_t ifindex, bool egress, int program)
+{
+	return tcx_attach(ifindex, egress, program, TCX_AFTER, -1);
+}
+
+bool hooks_link_lives(int link)
+{
+	return tcx_link_info(link).xdp.ifindex != 0;
+}
+
 static int tcx_link(const struct hooks *hooks, const struct hook_owner *owner,
 		    const struct hook_side *side, uint32_t ifindex)
 {
@@ -705,6 +715,7 @@ int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint
 {
 	int r = 0, one;
 
+	object_stop_bypass(hooks->object);
 	for (size_t i = 0; i < HOOK_SIDES; i++) {
 		one = tcx_detach_side(hooks, owner, &owner->sides[i]);
 		if (r >= 0)
@@ -746,6 +757,8 @@ int hooks_keep(const struct hooks *hooks, const struct hook_owner *owner, struct
 {
 	int r = 0;
 
+	if (previous)
+		object_stop_bypass(hooks->object);
 	for (size_t i = 0; i < HOOK_SIDES && r == 0; i++)
 		if (hooked->links[i] >= 0)
 			r = tcx_keep_side(hooks, owner, &owner->sides[i], hooked->links[i]);

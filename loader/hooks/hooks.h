@@ -78,6 +78,11 @@ int hooks_attach(const struct hooks *hooks, const struct hook_owner *owner, uint
 /* Detaches both directions. A device that no longer exists is not an error. */
 int hooks_detach(const struct hooks *hooks, const struct hook_owner *owner, uint32_t ifindex);
 
+/* Attaches a program after all others by tcx, until the caller closes the returned link. */
+[[nodiscard]] int hooks_link_last(uint32_t ifindex, bool egress, int program);
+/* Whether the device of such a link still exists. */
+bool hooks_link_lives(int link);
+
 /* Returns which programs belong on which side of the owner's device, for hook_check(). */
 enum hook_layout hooks_layout(const struct hook_owner *owner);
 /* Attaches the programs that are missing, and moves them before other software's, without a gap. */

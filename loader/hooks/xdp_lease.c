@@ -3,15 +3,13 @@
 #include <errno.h>
 
 #include <linux/genetlink.h>
-#include <linux/if_link.h>
-#include <linux/rtnetlink.h>
 
 #include "common/base/clock.h"
-#include "common/base/file.h"
 #include "libdfw/model/vports/links.h"
 #include "common/system/netlink.h"
 #include "common/base/util.h"
 #include "loader/hooks/xdp_lease.h"
+#include "loader/kernel/netfilter.h"
 
 #define LEASE_NS (4 * SECOND_NS)
 
@@ -22,42 +20,14 @@
 #define NETDEV_DEV_XDP_FEATURES 3
 #define NETDEV_XDP_NDO_XMIT	4
 
-/* A missing file counts as zero, and an unreadable one does not. */
-static bool sysctl_is_set(const char *path)
-{
-	_cleanup_free_ char *text = NULL;
-	size_t bytes;
-	const int r = file_read(path, 4096, &text, &bytes);
-
-	if (r < 0)
-		return r != -ENOENT;
-	return text[0] != '0';
-}
-
-static int take_netfilter_calls(const struct nlmsghdr *header, void *calls)
-{
-	const struct attributes link = netlink_attributes(header, sizeof(struct ifinfomsg));
-	const struct attributes bridge =
-		netlink_nest(netlink_nest(link, IFLA_LINKINFO), IFLA_INFO_DATA);
-
-	*(bool *)calls = netlink_number(bridge, IFLA_BR_NF_CALL_IPTABLES) ||
-			 netlink_number(bridge, IFLA_BR_NF_CALL_IP6TABLES);
-	return MNL_CB_OK;
-}
-
 /* NAT changes a reply on its way across such a bridge, so XDP would not find its flow. */
 static bool bridge_is_tracked(uint32_t bridge)
 {
-	struct nlmsghdr *request =
-		NETLINK_REQUEST(RTM_GETLINK, struct ifinfomsg, .ifi_index = (int)bridge);
-	bool calls = true;
+	struct link_event link;
 
-	if (!sysctl_is_set("/proc/sys/net/netfilter/nf_conntrack_count"))
+	if (!netfilter_tracks())
 		return false;
-	if (sysctl_is_set("/proc/sys/net/bridge/bridge-nf-call-iptables") ||
-	    sysctl_is_set("/proc/sys/net/bridge/bridge-nf-call-ip6tables"))
-		return true;
-	return netlink_ask(NETLINK_ROUTE, request, take_netfilter_calls, &calls) < 0 || calls;
+	return netfilter_sees_bridges() || links_get(bridge, &link) < 0 || link.calls_netfilter;
 }
 
 static int take_family(const struct nlmsghdr *header, void *family)

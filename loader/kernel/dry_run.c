@@ -112,6 +112,7 @@ static int shrink_maps(const struct dry_run *dry)
 		{"changes", 4096},
 		{"exchange", 1},
 		{"paths", 128},
+		{"bypass_ports", 1},
 		{"uplink_list", 1},
 		{"port_probes", 128},
 		{"steered_rules", 1},

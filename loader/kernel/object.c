@@ -18,6 +18,7 @@
 #include <bpf/btf.h>
 #include <bpf/libbpf.h>
 
+#include <dfw/bypass.h>
 #include <dfw/ruleset.h>
 #include <dfw/tail_calls.h>
 
@@ -738,6 +739,18 @@ bool map_has_shape(int map, const struct map_shape *shape)
 	return map_info(map, &info) == 0 && info.type == shape->type &&
 	       info.key_size == shape->key_bytes && info.value_size == shape->value_bytes &&
 	       info.map_flags == shape->flags;
+}
+
+void object_stop_bypass(const struct object *object)
+{
+	struct dfw_bypass lease;
+
+	if (!object || !object->current || map_get(object->bypass_lease, ONLY_KEY, &lease) < 0 ||
+	    !lease.until_ns)
+		return;
+	lease.until_ns = 0;
+	if (map_put(object->bypass_lease, ONLY_KEY, &lease) < 0)
+		log_warning("cannot stop the bypass; it ends by itself within a second");
 }
 
 /* An update of a map of maps from user space waits for an RCU grace period by design. membarrier(2)

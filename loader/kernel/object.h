@@ -40,6 +40,9 @@
 	X(tombstones)       \
 	X(exchange)         \
 	X(paths)            \
+	X(bypass_lease)     \
+	X(bypass_ports)     \
+	X(bypass_counts)    \
 	X(path_state)       \
 	X(uplink_list)      \
 	X(path_outcomes)    \
@@ -186,6 +189,10 @@ int object_restore_pins(const struct object *object);
 /* Switches the datapath to a revision, that is, a version of the compiled policy. The vports' maps
  * are double-buffered, and the half (bank) that the revision names must be complete. */
 void object_activate(const struct object *object, struct dfw_revision revision);
+
+/* Ends the lease of the bypass, so that the guard sees each frame until dfwd has examined the
+ * devices again. `object` may be NULL or not open. */
+void object_stop_bypass(const struct object *object);
 
 /* Creates an inner map. `entries` 0: the template's size. `name` is cut to the kernel's limit. */
 int object_make_map(const struct object *object, const struct map_shape *shape, const char *name,

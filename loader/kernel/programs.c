@@ -26,9 +26,9 @@ static const struct {
 	const char *pin;
 	size_t offset;
 } program_table[] = {
-	PROGRAM(in),	  PROGRAM(out),	     PROGRAM(sweep),   PROGRAM(exchange),
-	PROGRAM(wire_in), PROGRAM(wire_out), PROGRAM(host_in), PROGRAM(host_out),
-	PROGRAM(reclass), PROGRAM(ips_in),   PROGRAM(ips_out),
+	PROGRAM(in),	   PROGRAM(out),     PROGRAM(sweep),	PROGRAM(exchange), PROGRAM(wire_in),
+	PROGRAM(wire_out), PROGRAM(host_in), PROGRAM(host_out), PROGRAM(reclass),  PROGRAM(ips_in),
+	PROGRAM(ips_out),  PROGRAM(bypass),  PROGRAM(path_end),
 };
 
 static int *program_fd(const struct programs *programs, size_t index)
@@ -64,7 +64,9 @@ static const char *called_program(enum dfw_tail_call call, bool nested)
 {
 	static const char *const names[DFW_PROGRAMS] = DFW_PROGRAM_NAMES;
 
-	return nested && call != DFW_PROGRAM_FAST ? DFW_SLOW_PATH_NESTED : names[call];
+	if (nested && call != DFW_PROGRAM_FAST && call != DFW_PROGRAM_BYPASS)
+		return DFW_SLOW_PATH_NESTED;
+	return names[call];
 }
 
 void programs_choose(struct bpf_object *opened, enum dfw_preemption preemption)

@@ -31,10 +31,12 @@ struct programs {
 	int reclass;
 	int ips_in; /* the ingress of an inspector's device */
 	int ips_out;
+	int bypass; /* the ingress of an uplink that dfwd has found by itself */
+	int path_end;
 	/* the tail call map, held open in case its pin is deleted; -1 if opened from `programs/` */
 	int slow_path;
 };
-#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1}
+#define NO_PROGRAMS {-1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1, -1}
 
 void programs_close(struct programs *programs);
 

@@ -122,6 +122,7 @@ static int instance_detach(struct dfwd *d)
 	const struct vports *vports = &d->vports;
 	int r = 0, one;
 
+	bypass_close(&d->bypass);
 	early_block_pause(&d->early_block);
 	rule_stats_flush(vports, d->realised.policy);
 	attach_open_all(instance->name);

@@ -3,6 +3,7 @@
 #define DFW_LOADER_DFWD_H
 
 #include "ops/rpc/server.h"
+#include "loader/bypass/bypass.h"
 #include "loader/serve/time_budget.h"
 #include "loader/serve/captures.h"
 #include "loader/serve/cluster_link.h"
@@ -38,6 +39,7 @@ struct dfwd {
 	struct upgrade upgrade;
 	struct bridge_guard bridge_guard;
 	struct uplinks uplinks;
+	struct bypass bypass;
 	struct enforcer enforcer;
 	struct time_budget budget;
 	struct policies policies;

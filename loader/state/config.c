@@ -110,6 +110,14 @@ static int set_hook(struct config_reader *reader, char *value)
 	return 0;
 }
 
+static int set_bypass(struct config_reader *reader, char *value)
+{
+	if (!streq(value, "auto") && !streq(value, "off"))
+		return config_error(reader, value, "\"%s\": must be `auto` or `off`", value);
+	reader->config->no_bypass = streq(value, "off");
+	return 0;
+}
+
 static int set_rate_limits(struct config_reader *reader, char *value)
 {
 	static const char *const words[] = {
@@ -224,6 +232,7 @@ static const struct setting {
 	{"compile-timeout", SECTION_DAEMON,
 	 .number = {offsetof(struct config, compiler.seconds), 1, 3600}},
 	{"hook", SECTION_DAEMON, .set = set_hook},
+	{"bypass", SECTION_DAEMON, .set = set_bypass},
 	{"rate-limits", SECTION_DAEMON, .set = set_rate_limits},
 	{"management", SECTION_DAEMON, .set = add_management, .repeats = true},
 	{"profile", SECTION_VPORTS, .set = set_profile},

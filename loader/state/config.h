@@ -28,6 +28,7 @@ struct config {
 	unsigned int history_days; /* retention of the flow log; 0 turns it off */
 	unsigned int history_size; /* size limit of the flow log, in MiB */
 	bool clsact;		   /* attach through the clsact qdisc, even if the kernel has tcx */
+	bool no_bypass;
 	struct sandbox_limits compiler; /* for a new policy */
 	enum rate_limits rate_limits;
 	struct uplink_spec uplinks[DFW_MAX_UPLINKS];

@@ -1071,10 +1071,11 @@ static void switch_paths(bool on)
 
 static void put_path(const uint8_t *mac, uint16_t vlan, uint64_t until_ns)
 {
-	const struct dfw_path wanted = {.until_ns = until_ns, .slot = slot};
+	struct dfw_path wanted = {.until_ns = until_ns, .slot = (uint16_t)slot};
 	struct dfw_path_key key = {.ifindex = UPLINK, .vlan = vlan};
 
-	memcpy(key.destination, mac, sizeof(key.destination));
+	memcpy(key.mac, mac, sizeof(key.mac));
+	wanted.seal = dfw_path_seal(&key, &wanted);
 	must(bpf_map_update_elem(fd_of("paths"), &key, &wanted, BPF_ANY) == 0, "paths");
 }
 

@@ -35,10 +35,14 @@ static inline void write_path(int vm, const struct frame *frame)
 	_cleanup_close_ int paths = pinned_map("paths"), slots = pinned_map("port_slots");
 	struct dfw_path_key key = {.ifindex = if_nametoindex("up0")};
 	struct dfw_path path = {.until_ns = monotonic_ns() + TIMEOUT_MS * 1000000ULL};
+	uint32_t slot;
 
-	memcpy(key.destination, frame->bytes, sizeof(key.destination));
-	if (bpf_map_lookup_elem(slots, &host->taps[vm], &path.slot) == 0)
-		bpf_map_update_elem(paths, &key, &path, BPF_ANY);
+	memcpy(key.mac, frame->bytes, sizeof(key.mac));
+	if (bpf_map_lookup_elem(slots, &host->taps[vm], &slot) < 0)
+		return;
+	path.slot = (uint16_t)slot;
+	path.seal = dfw_path_seal(&key, &path);
+	bpf_map_update_elem(paths, &key, &path, BPF_ANY);
 }
 
 /* Returns the verdict on a segment for the VM. Without a program it is XDP_PASS. */

@@ -104,6 +104,31 @@ static void read_wiring(struct attributes link, struct link_event *event)
 	event->switchdev = !event->kind[0] && netlink_find(link, IFLA_PHYS_SWITCH_ID);
 }
 
+/* Reads how a bridge, its port or a tunnel treats frames. */
+static void read_forwarding(struct attributes link, struct link_event *event)
+{
+	const uint16_t max_learnt = 49;	    /* IFLA_BR_FDB_MAX_LEARNED, of Linux 6.7 */
+	const uint32_t short_ageing = 1000; /* in hundredths of a second */
+	const struct attributes info = netlink_nest(link, IFLA_LINKINFO);
+	const struct attributes own = netlink_nest(info, IFLA_INFO_DATA);
+	const struct attributes port = netlink_nest(info, IFLA_INFO_SLAVE_DATA);
+
+	event->mtu = netlink_number(link, IFLA_MTU);
+	event->is_captured = netlink_number(link, IFLA_PROMISCUITY);
+	event->takes_metadata =
+		streq(event->kind, "vxlan") && netlink_number(own, IFLA_VXLAN_COLLECT_METADATA);
+	if (streq(event->kind, "bridge")) {
+		event->floods = netlink_number(own, IFLA_BR_AGEING_TIME) < short_ageing ||
+				netlink_number(own, max_learnt);
+		event->counts_vlans = netlink_number(own, IFLA_BR_VLAN_STATS_ENABLED);
+		event->calls_netfilter = netlink_number(own, IFLA_BR_NF_CALL_IPTABLES) ||
+					 netlink_number(own, IFLA_BR_NF_CALL_IP6TABLES);
+	} else if (event->bridge) {
+		event->floods = !netlink_number(port, IFLA_BRPORT_LEARNING) &&
+				netlink_number(port, IFLA_BRPORT_UNICAST_FLOOD);
+	}
+}
+
 static void read_packet_counters(struct attributes link, struct link_event *event)
 {
 	const struct nlattr *attribute = netlink_find(link, IFLA_STATS64);
@@ -160,6 +185,7 @@ static bool read_link(const struct nlmsghdr *header, struct link_event *event)
 		       (strcmp(kind, "veth") == 0 && netlink_find(link, IFLA_LINK_NETNSID));
 	read_packet_counters(link, event);
 	read_wiring(link, event);
+	read_forwarding(link, event);
 	return true;
 }
 

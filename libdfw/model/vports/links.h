@@ -45,6 +45,12 @@ struct link_event {
 	 * -1 */
 	int peer_namespace;
 	uint32_t group; /* its device group; 0 is the default */
+	uint32_t mtu;
+	bool is_captured;     /* it is promiscuous for any reason, such as a packet capture */
+	bool takes_metadata;  /* a tunnel that gets its destination with each frame */
+	bool floods;	      /* a bridge or its port that may flood frames for an active MAC */
+	bool counts_vlans;    /* a bridge with counters for each VLAN */
+	bool calls_netfilter; /* a bridge with its own switch of br_netfilter on */
 	bool gone;
 	bool moved; /* it has gone to another network namespace */
 };

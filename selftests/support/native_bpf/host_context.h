@@ -245,6 +245,8 @@ static inline long bpf_skb_pull_data(context_t *ctx, __u32 bytes)
 #define context_forwards(ctx, v6)	((ctx)->forwards)
 #define context_link_within(ctx, bytes) ((int)(bytes) >= (int)ETHERNET_BYTES + (ctx)->link_surplus)
 
+#define bpf_fib_lookup(ctx, route, bytes, flags) BPF_FIB_LKUP_RET_NOT_FWDED
+
 static inline long bpf_redirect(__u32 ifindex, __u64 flags)
 {
 	host_current->redirected = true;
@@ -328,11 +330,12 @@ int dfw_parse(context_t *skb);
 int dfw_decide(context_t *skb);
 int dfw_hello(context_t *skb);
 int dfw_dns(context_t *skb);
+int dfw_bypass(context_t *skb);
 
 /* A tail call does not come back, so this macro returns. The index is an enum dfw_tail_call. */
-#define context_tail_call(ctx, programs, index)                                      \
-	return ((int (*[])(context_t *)){dfw_fast, dfw_parse, dfw_decide, dfw_hello, \
-					 dfw_dns})[index](ctx)
+#define context_tail_call(ctx, programs, index)                                               \
+	return ((int (*[])(context_t *)){dfw_fast, dfw_parse, dfw_decide, dfw_hello, dfw_dns, \
+					 dfw_bypass})[index](ctx)
 
 #define context_copy(to, from, bytes) memcpy(to, from, bytes)
 #define copy_inline(to, from, bytes)  memcpy(to, from, bytes)

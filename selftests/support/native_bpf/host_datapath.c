@@ -52,6 +52,9 @@ void host_begin(void)
 	HOST_MAP(exchange_copies);
 	HOST_MAP(path_state);
 	HOST_MAP(paths);
+	HOST_MAP(bypass_lease);
+	HOST_MAP(bypass_ports);
+	HOST_MAP(bypass_counts);
 	HOST_MAP(path_outcomes);
 	HOST_MAP(steered_rules);
 	HOST_MAP(steered_devices);
