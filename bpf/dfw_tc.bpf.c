@@ -216,7 +216,7 @@ static __always_inline void refer_to_instance(void)
 	__asm__ volatile("" : : "r"(&path_state));
 }
 
-/* The two hooks of an uplink that an operator has added. XDP needs paths without the bypass, too. */
+/* The hooks of an uplink that an operator has added. XDP needs paths without the bypass, too. */
 SEC("tc")
 int dfw_wire_in(struct __sk_buff *skb)
 {

@@ -13,13 +13,6 @@
 #define RENEW_SECONDS 60
 #define HOST_IS_FULL  "this host has %zu NICs with rules, and takes no more"
 
-bool nic_runs_here(const struct nic *nic)
-{
-	const char *dev = nic->wanted.settings.dev;
-
-	return nic->wanted.place == GUEST_RUNS_HERE || (has_text(dev) && if_nametoindex(dev));
-}
-
 /* ---- Finding its vport ----------------------------------------------------------------------- */
 
 /* Whether a vport that has the NIC's MAC filters some other device. That can happen because guests

@@ -8,8 +8,11 @@
  * vports.c lists the NICs, nic.c decides for each whether this host needs its vport, and
  * vport_write.c sends the differences to dfwd. */
 
+#include <net/if.h>
+
 #include "libdfw/model/vports/vport.h"
 #include "follow/core/loop.h"
+#include "follow/core/values.h"
 #include "policy/identity_tags.h"
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
@@ -262,7 +265,13 @@ int vport_task_stalls(const struct vport_task *task, int r);
 
 #define VPORT_NOT_NEEDED 1
 
-bool nic_runs_here(const struct nic *nic);
+static inline bool nic_runs_here(const struct nic *nic)
+{
+	const char *dev = nic->wanted.settings.dev;
+
+	return nic->wanted.place == GUEST_RUNS_HERE || (has_text(dev) && if_nametoindex(dev));
+}
+
 /* Returns the requested name if it is free, or else the first free one with a suffix. */
 const char *vport_task_choose_name(const struct vport_task *task);
 /* Returns 0 if this host now has the vport as wanted, VPORT_NOT_NEEDED, or fail(). */
