@@ -233,7 +233,7 @@
 	  "check the other host's load, and both of dfwsyncd's ports there; until then the VM " \
 	  "may lose connections in a migration or a failover") \
 	X(FORK, "fork", true, \
-	  "Two hosts wrote a policy at once, and one was superseded.", \
+	  "Two hosts changed the policy at once, and their changes collide.", \
 	  "compare the two policies with `dfwctl policy history` and `policy diff`, and apply " \
 	  "the right one") \
 	X(CONFLICT, "conflict", true, \

@@ -567,7 +567,7 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 	list_for_each (one, &cluster->forks)
 		add_problem(at, PROBLEM_FORK,
 			    "two hosts have written a policy concurrently; the one by %s on host "
-			    "%s was superseded%s%s",
+			    "%s does not fully hold%s%s",
 			    string_or(one->who, "somebody"), one->host,
 			    one->part ? " in the part " : "", string_or(one->part, ""));
 	list_for_each (one, &cluster->duplicates)

@@ -264,6 +264,17 @@ static void test_forks(void)
 		CHECK(all_reach(81, true) && all_reach(22, false) && all_reach(80, true));
 		CHECK(shows("-j cluster status", NO_FORKS) && shows("policy history", "merge"));
 	}
+	TEST("a denial that the other side's allowance leaves without effect is reported")
+	{
+		CHECK(applies_text(base));
+		split();
+		CHECK(does("rule add --first allow in service tcp 23"));
+		on(0);
+		CHECK(does("rule add drop in service tcp 23"));
+		heal();
+		CHECK(fails("status", 1, "fork*on host h0"));
+		CHECK(shows("policy show", "allow in service tcp 23*drop in service tcp 23"));
+	}
 	TEST("where both have changed a rule the denial stays, and status names the loser")
 	{
 		CHECK(applies_text(base));

@@ -482,6 +482,7 @@ struct apply {
 	struct control_call *call; /* NULL: it is the merge of a fork, with the next two */
 	struct generation merged_into;
 	struct fork_merge merge;
+	bool checks_denials; /* of the merge, as if it were an edit */
 	struct arena arena;
 	struct policy_update update;
 	struct checked_policy checked; /* the answer of dfwd */
@@ -857,6 +858,23 @@ static void commit(struct apply *apply)
 		apply_fail(apply, r);
 }
 
+static int ask_for_check(struct apply *apply);
+
+/* Statements that differ may still collide: one side's allowance may take the packets of the
+ * other's denial. The merge then goes on without that check, but leaves the fork reported. */
+static void merge_despite_refusal(struct apply *apply, const struct dfwd_reply *reply)
+{
+	int r;
+
+	log_warning("the policies of a fork collide: %s", rpc_reason(&reply->envelope));
+	apply->checks_denials = false;
+	apply->merge.collided_parts = apply->merge.merged_parts;
+	apply->update.author.cause = change_cause_of(&apply->arena, CHANGE_PARTIAL_MERGE, NULL);
+	r = ask_for_check(apply);
+	if (r < 0)
+		apply_fail(apply, r);
+}
+
 static void on_policy_checked(void *data, int status, const struct dfwd_reply *reply)
 {
 	struct apply *apply = data;
@@ -872,6 +890,10 @@ static void on_policy_checked(void *data, int status, const struct dfwd_reply *r
 		 * may have created generations without telling dfwsyncd. */
 		generations->dfwd_last = MAX(generations->dfwd_last, checked->generation);
 		apply->state = APPLY_READY;
+		return;
+	}
+	if (status == -EINVAL && reply && apply->checks_denials && apply->d->cluster.sync) {
+		merge_despite_refusal(apply, reply);
 		return;
 	}
 	if (!apply->call)
@@ -900,6 +922,8 @@ static int ask_for_check(struct apply *apply)
 
 	if (apply->call)
 		check.user = apply->call->request->user;
+	if (apply->checks_denials)
+		check.update.author.cause = change_cause_of(&apply->arena, CHANGE_EDIT, NULL);
 	check.wants_own = !active->number || !generation_equal(active, &d->generations.enforced) ||
 			  !disk_object_get(&d->disk, &active->object, &bytes);
 	r = dfwd_call(d, link_policy_check, &check, on_policy_checked, apply);
@@ -944,6 +968,7 @@ static void merge_forks(struct syncd *d)
 	apply->merged_into = sync_manifest(d->cluster.sync)->active;
 	apply->merge = revisions_merge(d, &apply->arena);
 	apply->update = apply->merge.update;
+	apply->checks_denials = apply->merge.merged_parts.nr > apply->merge.collided_parts.nr;
 	if (!apply->update.parts.nr)
 		apply->state = APPLY_ENDED;
 	else
