@@ -678,6 +678,14 @@ static bool try_texts(struct api_write *write, const struct policy_bundle *befor
 	return call_operation(policy_diff, write->request, write->arena, &arguments, outcome->diff);
 }
 
+static bool states_position(const struct api_write *write)
+{
+	list_for_each (change, &write->changes)
+		if (change->position.before || change->position.after || change->position.first)
+			return true;
+	return false;
+}
+
 static bool write_texts(struct api_write *write, const struct policy_bundle *after, int64_t base)
 {
 	const struct policy_write_query *query = &write->query.write;
@@ -692,6 +700,7 @@ static bool write_texts(struct api_write *write, const struct policy_bundle *aft
 		.options.wait_ms = query->wait_ms,
 		.options.base.generation = SOME_I64(base),
 		.is_file = write->request->kind == OBJECT_POLICY,
+		.is_placed = states_position(write),
 	};
 	struct policy_apply_result *result = arena_new(write->arena, struct policy_apply_result, 1);
 	struct written_policy *written = &result->written;

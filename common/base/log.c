@@ -12,6 +12,7 @@
 #include "common/base/rate.h"
 
 #define LOG_LINE_BYTES	 2048
+#define FAILURE_BYTES	 8192 /* a refusal may list many findings */
 #define KINDS		 1024
 #define SUBJECTS	 4096
 #define SUBJECT_BURST	 10
@@ -24,7 +25,7 @@ static bool log_journal;
 static struct {
 	int r;
 	unsigned long serial;
-	char text[LOG_LINE_BYTES];
+	char text[FAILURE_BYTES];
 } failure;
 
 static struct limited_format {
@@ -197,7 +198,7 @@ void log_errno(int r, const char *format, ...)
 
 static void set_failure(int level, int r, const char *format, va_list arguments)
 {
-	char line[LOG_LINE_BYTES];
+	char line[FAILURE_BYTES];
 
 	/* Format into a separate buffer, since failure.text may be among the arguments. */
 	vsnprintf(line, sizeof(line), format, arguments);

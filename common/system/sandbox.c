@@ -630,7 +630,8 @@ int sandbox_run(const struct sandbox_request *request, struct sandbox **kept)
 
 	if (r < 0)
 		return r;
-	if (current_task && !current_task->committed)
+	if (current_task && !current_task->committed &&
+	    (request->is_check || !current_task->only_checks))
 		return run_in_task(request, &message, kept);
 	if (idle_child && !kept) {
 		child = TAKE_PTR(idle_child);

@@ -84,7 +84,8 @@ struct sandbox_request {
 	struct arena *arena; /* for the decoded reply, see struct codec */
 	/* Answers the job's calls of sandbox_ask(); may be NULL. Not for use within a task. */
 	void (*answer)(struct codec *question, struct codec *answer, void *data);
-	bool brief; /* the request gets only a tenth of the time limit */
+	bool is_check; /* see sandbox_task.only_checks */
+	bool brief;    /* the request gets only a tenth of the time limit */
 	/* Within a task: if the job has rejected the input, later attempts reuse that reply even if
 	 * their input differs. */
 	bool refusal_is_final;
@@ -122,6 +123,8 @@ struct sandbox_task {
 	/* A task whose input keeps changing between attempts eventually fails with -EBUSY. Unless
 	 * this is set, a task with a slow request gives up after only a few attempts. */
 	bool must_finish;
+	/* Only requests with `is_check` may suspend it, since it changes things after those. */
+	bool only_checks;
 
 	struct sandbox *awaited; /* the child that a suspended task waits for */
 	LIST_OF(struct sandbox *) children;

@@ -14,7 +14,10 @@
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/tokens.h"
+#include "ops/policy/revisions.h"
 #include "ops/rpc/instance.h"
+#include "policy/followed.h"
+#include "policy/language/text_write.h"
 #include "ctl/cli/client.h"
 #include "ctl/ca/authority.h"
 #include "ctl/ca/cluster_config.h"
@@ -315,6 +318,53 @@ static void note_replaced_machines(const struct invocation *call)
 			    machines.nr);
 }
 
+static bool has_own_vports(const char *instance)
+{
+	_cleanup_db_ struct db *db = NULL;
+	const int r = store_open_vports(instance, &db);
+	_cleanup_cursor_ struct vport_cursor cursor = store_own_vports(db);
+
+	return r == 0 && vport_cursor_next(&cursor);
+}
+
+/* The cluster's policy, members of groups and machines replace the host's, and are not known before
+ * it has joined. A policy that the host has kept from a cluster is not its own. */
+static enum exit_status check_own_denials(const struct invocation *call)
+{
+	constexpr size_t SHOWN_MAX = 12;
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_policy_ struct policy *policy = NULL;
+	_cleanup_arena_ struct arena arena = {};
+	struct policy_generation active;
+	const char *lines = "";
+	size_t nr = 0;
+
+	if (is_forced(call, CHECK_LOST_DENIAL) || !has_own_vports(call->instance))
+		return EXIT_DONE;
+	if (revisions_base(call->instance, &arena, &active) < 0)
+		return command_error(
+			"cannot read this host's policy; --force=lost-denial joins anyway");
+	if (!active.policy.generation || active.object ||
+	    dated_policy_parse(generation_in_force(&active), &policy, &errors) < 0)
+		return EXIT_DONE;
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct rule *rule = policy->rules[i];
+
+		if (!rule_denies(rule) || rule->disabled || rule_end(rule) <= policy->now ||
+		    file_is_followed(rule->place.file) || ++nr > SHOWN_MAX)
+			continue;
+		lines = arena_printf(&arena, "%s\n  %s/%s: %s", lines, rule->tier->name, rule->name,
+				     model_rule_text(&arena, rule));
+	}
+	if (!nr)
+		return EXIT_DONE;
+	return input_error(
+		"the cluster's policy, members of groups and machines would replace this "
+		"host's, which has %zu denial%s:%s\nnothing was changed; once the "
+		"cluster has what must stay, give --force=lost-denial",
+		nr, plural((int64_t)nr), lines);
+}
+
 static enum exit_status run_cluster_join(const struct invocation *call)
 {
 	_cleanup_invitation_ struct invitation *invitation =
@@ -339,6 +389,8 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 		status = check_member(directory, invitation);
 	else
 		status = cluster_config_check(call, directory, invitation);
+	if (status == EXIT_DONE && !member)
+		status = check_own_denials(call);
 	if (status == EXIT_DONE && !member)
 		status = cluster_folder_make(directory);
 	if (status == EXIT_DONE)
@@ -413,7 +465,7 @@ static const struct option_spec cluster_join_options[] = {
 		"--confirm", "DURATION",
 		"in place of the lockout check: the host's own vports return to monitor mode "
 		"unless `vport confirm` follows in this time"),
-	LOCKOUT_OPTION,
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_LOST_DENIAL),
 	OWN_STORE("how the writer is chosen (default: as on the inviting host)"),
 	STORE_OPTIONS};
 

@@ -315,8 +315,8 @@ static enum exit_status with_feed(const struct invocation *call, const char *nam
 	char folder[PATH_MAX];
 	int r;
 
-	if (streq(name, MEMBERS_LOADED))
-		return input_error("the name " MEMBERS_LOADED " is reserved");
+	if (streq(name, MEMBERS_LOADED) || begins_with(name, MEMBERS_LOADED "-"))
+		return input_error("the name %s is reserved", name);
 	if (check_instance(name))
 		return input_error("a feed's name has at most 31 letters, digits, '_' and '-'");
 	if (given(call, "--local"))

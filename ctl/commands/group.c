@@ -1,5 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that list groups and change their members: group, block and unblock. */
+#include <ctype.h>
+
+#include "common/base/hash.h"
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -58,6 +61,20 @@ static void origin_cell(struct table *table, const struct group_address *row)
 		table_cell(table, COLOR_NONE, "vport %s", vport);
 }
 
+/* Adds the cell that says who has listed a member. */
+static void member_origin_cell(struct table *table, const struct listed_member *member)
+{
+	const char *kind = member->added ? "added" : "policy";
+	const char *name = string_or(member->feed, member->list);
+
+	if (member->feed)
+		kind = "feed";
+	if (member->from_file)
+		kind = "file";
+	table_cell(table, COLOR_NONE, "%s%s%s%s%s", kind, name ? " " : "", string_or(name, ""),
+		   member->only_on ? ", only on " : "", string_or(member->only_on, ""));
+}
+
 /* Prints a group's members, each with its addresses indented below it. */
 static enum exit_status print_group(const struct invocation *call,
 				    const struct listed_member_list *members)
@@ -68,12 +85,7 @@ static enum exit_status print_group(const struct invocation *call,
 
 	list_for_each (member, members) {
 		address_cell(table, "", member->member, member->network);
-		if (member->feed)
-			table_cell(table, COLOR_NONE, "feed %s", member->feed);
-		else if (member->from_file)
-			text_cell(table, "file");
-		else
-			text_cell(table, member->added ? "added" : "policy");
+		member_origin_cell(table, member);
 		left_cell(table, member->left_s);
 		text_cell(table, member->reason);
 		list_for_each (row, &member->contents) {
@@ -224,7 +236,7 @@ static enum exit_status print_members_changed(const struct invocation *call,
 	if (result->ignored_by)
 		print_error("warning: %s", result->ignored_by);
 	if (result->spared)
-		print_error("note: the group keeps %ju member%s that no file has loaded",
+		print_error("note: the group keeps %ju member%s outside this list",
 			    (uintmax_t)result->spared, plural((int64_t)result->spared));
 	if (result->still_covered)
 		print_error("warning: %s", result->still_covered);
@@ -255,6 +267,46 @@ static const char *members_name(const struct invocation *call, struct arena *are
 	return arena_printf(arena, "%s%c%s", changed_group(call), MEMBERS_ZONE, space);
 }
 
+/* Returns the length of a date such as 2027-01-09 at `text`, with a time after it; or 0. */
+static size_t date_length(const char *text)
+{
+	const size_t length = strspn(text, "0123456789-_:T");
+	size_t nr_digits = 0;
+
+	for (size_t i = 0; i < length; i++)
+		if (isdigit((unsigned char)text[i]))
+			nr_digits++;
+	return begins_with(text, "20") && nr_digits >= strlen("YYYYMMDD") ? length : 0;
+}
+
+/* A list is named after its file, without the folder and a date, so that the next version of the
+ * file has the same name. Returns NULL for a stream. */
+static const char *list_of_file(struct arena *arena, const char *path)
+{
+	const char *base = strrchr(path, '/') ? strrchr(path, '/') + 1 : path;
+	char *name = arena_strdup(arena, base);
+	size_t length = 0;
+
+	if (streq(path, "-") || begins_with(path, "/dev/") || begins_with(path, "/proc/"))
+		return NULL;
+	for (base += date_length(base); *base; base += 1 + date_length(base + 1))
+		name[length++] = isalnum((unsigned char)*base) ? *base : '-';
+	name[length] = '\0';
+	if (length <= LIST_NAME_MAX)
+		return name;
+	return arena_printf(arena, "%.*s-%06x", (int)(LIST_NAME_MAX - strlen("-123456")), name,
+			    (unsigned int)(hash_bytes(0, name, length) & 0xffffff));
+}
+
+static const char *given_list(const struct invocation *call, struct arena *arena)
+{
+	if (!streq(call->command->operation, "group-add"))
+		return NULL;
+	if (given(call, "--list") || !given(call, "--file"))
+		return given_value(call, "--list");
+	return list_of_file(arena, given_value(call, "--file"));
+}
+
 /* Sends the list with the API operation "group-add" or "group-del". The arguments that only
  * the first has are sent only if they are set. */
 static enum exit_status send_sorted_members(const struct invocation *call,
@@ -270,7 +322,7 @@ static enum exit_status send_sorted_members(const struct invocation *call,
 		.common.everywhere = given(call, "--everywhere"),
 		.common.dry_run = given(call, "--dry-run"),
 		.replace = given(call, "--replace"),
-		.from_file = given(call, "--file") && streq(call->command->operation, "group-add"),
+		.list = given_list(call, &arena),
 	};
 
 	if (time)
@@ -430,16 +482,19 @@ static const struct option_spec group_options[] = {MEMBER_OPTIONS,
 
 static const struct option_spec group_add_options[] = {
 	MEMBER_OPTIONS,
-	FORCE_OPTION(CHECK_COVERED_VPORT, CHECK_LOCKOUT | CHECK_LOST_DENIAL),
+	FORCE_OPTION(CHECK_COVERED_VPORT | CHECK_VOID_DENIAL,
+		     CHECK_LOCKOUT | CHECK_LOST_DENIAL | CHECK_UNDONE_WORK),
 	REASON_OPTION,
 	DURATION_OPTION(
 		"--for", "DURATION",
 		"remove the addresses after this time (10m, 2h); adding them again restarts the "
 		"time, but a permanent member stays permanent"),
+	{.name = "--list",
+	 .argument = "NAME",
+	 .help = "the list that the addresses belong to (default: the name of --file)"},
 	{.name = "--replace",
-	 .help = "also remove the other addresses that --replace or the first --file has "
-		 "loaded; single "
-		 "entries stay, unless --force=lost-denial is given"},
+	 .help = "also remove the other addresses of that list; single entries stay, unless "
+		 "--force=undone-work is given"},
 };
 
 #define GROUP_ARGUMENT                            \

@@ -17,7 +17,9 @@
 #include "import/nsx/inventory.h"
 #include "import/nsx/verify.h"
 #include "common/base/json.h"
+#include "common/base/hash.h"
 #include "common/base/log.h"
+#include "ops/policy/policy.h"
 #include "policy/language/build.h"
 #include "policy/policy.h"
 #include "common/base/util.h"
@@ -285,8 +287,9 @@ static char *with_head(const struct invocation *call, struct firewall *firewall,
 
 	while (*end == '#' && strchr(end, '\n'))
 		end = strchr(end, '\n') + 1;
-	fprintf(out, "%.*s# Imported from %s by dfwctl.\n", (int)(end - head), head,
-		printable_text(firewall, call->arguments[1]));
+	fprintf(out, "%.*s" IMPORT_HEADER "%s by dfwctl. Checksum %08x.\n", (int)(end - head), head,
+		printable_text(firewall, call->arguments[1]),
+		(unsigned int)hash_bytes(0, policy, strlen(policy)));
 	if (!firewall->earlier)
 		fputs("# ARP, ND, MLD, IGMP, a VM's DHCP client and the ICMP errors of flows need "
 		      "no rule.\n",

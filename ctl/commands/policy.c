@@ -573,7 +573,8 @@ static enum exit_status run_policy_suggest(const struct invocation *call)
 static const struct option_spec policy_rollback_options[] = {
 	TEXT_OPTION("--part", "TIER", "roll back the tenant's part of this tier"), WRITE_OPTIONS,
 	BASE_OPTION,
-	FORCE_OPTION(CHECK_LOCKOUT, CHECK_TENANT_PART | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL),
+	FORCE_OPTION(CHECK_LOCKOUT, CHECK_TENANT_PART | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL |
+					    CHECK_UNDONE_WORK),
 	DRY_RUN_OPTION};
 static const struct option_spec policy_history_options[] = {
 	TEXT_OPTION("--part", "TIER", "only the changes of the tenant's part of this tier")};
@@ -715,7 +716,7 @@ static const struct option_spec policy_suggest_options[] = {
 		    .repeats = true),
 	{.name = "--apply", .help = "apply the missing rules or the pruning, if the proof holds"},
 	WRITE_OPTIONS,
-	FORCE_OPTION(0, CHECK_LOST_DENIAL | CHECK_VOID_DENIAL),
+	FORCE_OPTION(0, CHECK_LOST_DENIAL | CHECK_VOID_DENIAL | CHECK_UNDONE_WORK),
 	TEXT_OPTION("--not-scanner", "SOURCE", "this vport or address is not a scanner",
 		    .key = "trust", .repeats = true),
 	{.name = "--ring-fence", .help = "allow all ports within each application, by one rule"},

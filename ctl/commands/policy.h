@@ -30,7 +30,8 @@
 
 #define POLICY_FORCE_OPTION                                                                        \
 	FORCE_OPTION(CHECK_ASSERTION | CHECK_EMPTY_POLICY | CHECK_TENANT_PART | CHECK_OTHER_HOSTS, \
-		     CHECK_LOCKOUT | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL | CHECK_VOID_DENIAL)
+		     CHECK_LOCKOUT | CHECK_NEWER_POLICY | CHECK_LOST_DENIAL | CHECK_VOID_DENIAL |  \
+			     CHECK_UNDONE_WORK)
 
 #define VPORTS_OPTIONS                                                                  \
 	FILE_OPTION("--vports",                                                         \

@@ -28,12 +28,13 @@
 	C(NEWER_POLICY, "newer-policy", "The cluster's newest generation cannot be fetched.")      \
 	C(LOST_HOSTS, "lost-hosts", "A restored host has not yet caught up with all other hosts.") \
 	C(RESTORED_CA, "restored-ca", "The CA has met no other host since it was restored.")       \
-	C(LOST_DENIAL, "lost-denial", "A denial, or an edit, would end as a side effect.")         \
+	C(LOST_DENIAL, "lost-denial", "A denial would end as a side effect. Implies undone-work.") \
 	C(LAST_CA, "last-ca", "The cluster would have no host with its CA.")                       \
 	C(LAST_WRITER, "writer", "The cluster would have no writer of its policy.")                \
 	C(UNKNOWN_HOST, "unknown-host", "No known host has this id.")                              \
 	C(OLD_CERTIFICATE, "old-certificate", "A host has no certificate of the CA's newest key.") \
-	C(VOID_DENIAL, "void-denial", "An earlier rule leaves a new denial without effect.")
+	C(VOID_DENIAL, "void-denial", "An earlier allowance takes packets of a new denial.")       \
+	C(UNDONE_WORK, "undone-work", "A file, a list or a rollback would undo another change.")
 
 enum check_index {
 #define CHECK_INDEX(symbol, ...) INDEX_OF_CHECK_##symbol,
@@ -75,6 +76,12 @@ static inline bool is_waived(struct force force, enum waivable_check check)
 static inline bool is_waived_by_name(struct force force, enum waivable_check check)
 {
 	return force.checks & check;
+}
+
+/* Whether the request lets a change undo another. Release 0.9 has called that a lost denial. */
+static inline bool may_undo_work(struct force force)
+{
+	return is_waived_by_name(force, CHECK_UNDONE_WORK | CHECK_LOST_DENIAL);
 }
 
 /* Like is_waived(), for a check that has refused. A bare --force then stands for this one alone. */

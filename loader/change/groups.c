@@ -447,7 +447,6 @@ static int check_absent(const struct realised *realised, const char *group,
 	const struct group *target = policy_members_target(realised->policy, group, NULL);
 	const bool built_in = target ? group_built_in(target) : policy_members_are_blocks(group);
 	const struct group_members *members = &realised->members;
-	_cleanup_arena_ struct arena arena = {};
 	int r;
 
 	if (!absent->nr)
@@ -462,7 +461,7 @@ static int check_absent(const struct realised *realised, const char *group,
 			continue;
 		if (policy_members_feed(other->name))
 			r = check_not_in_feed(other, absent);
-		else if (streq(other->name, policy_members_loaded(&arena, group)))
+		else if (policy_members_belong_to(other->name, group))
 			r = check_not_within(&other->list, group, absent);
 	}
 	return r;

@@ -13,6 +13,7 @@
 #include "common/base/log.h"
 #include "loader/change/remote_vports.h"
 #include "loader/change/vport_list.h"
+#include "loader/change/list_drift.h"
 #include "loader/change/vms.h"
 #include "loader/vms/vm_entries.h"
 
@@ -26,6 +27,7 @@ struct plans {
 	struct plan *list;
 	size_t nr;
 	size_t unchanged;
+	struct list_drift drift;
 	struct vport_index *index; /* finds entries of `list` by name, device, MAC or address */
 };
 
@@ -209,6 +211,9 @@ static int plan_entry(struct vport_editor *editor, const struct vport_list *list
 		r = vport_try(editor, plan.vport, plan.spec);
 	if (r == 0)
 		r = plans_conflict(plans, plan.spec);
+	if (r == 0 && plan.vport && !list->request->if_match &&
+	    !may_undo_work(list->request->force))
+		list_drift_compare(&plans->drift, entry->json, plan.vport->spec, plan.spec);
 	vport_index_set(plans->index, (uint32_t)plans->nr, plan.spec, 0);
 	plans->list[plans->nr++] = plan;
 	return r;
@@ -334,18 +339,21 @@ static int make_plans(struct vport_editor *editor, const struct vport_list *list
 }
 
 static int pass_gate(const struct vport_editor *editor, const struct plans *plans,
-		     struct force force)
+		     const struct vport_apply_arguments *request)
 {
 	_cleanup_free_ struct proposed_vport *vports =
 		must_have(calloc(plans->nr + 1, sizeof(*vports)));
-	const struct proposed_change change = {.vports = vports, .nr_vports = plans->nr};
+	const struct proposed_change change = {.vports = vports,
+					       .nr_vports = plans->nr,
+					       .is_list = !request->if_match,
+					       .undone = plans->drift.undone};
 
 	for (size_t i = 0; i < plans->nr; i++) {
 		vports[i].spec = plans->list[i].spec;
 		if (plans->list[i].vport)
 			vports[i].old = plans->list[i].vport->spec;
 	}
-	return change_gate(editor, &change, force);
+	return change_gate(editor, &change, request->force);
 }
 
 /* Names the vports that will be added, changed and removed. */
@@ -439,14 +447,27 @@ static int change_old(struct vport_editor *editor, struct plans *plans, struct a
 	return r;
 }
 
+/* The list is in force, so a failure only lets the next one be refused in vain. */
+static void note_listed(const struct vports *vports, const struct vport_document_list *entries,
+			struct list_drift *drift)
+{
+	struct string_list names = {};
+
+	list_for_each (entry, entries)
+		*list_push(drift->arena, &names) = entry->name;
+	if (list_drift_save(drift, vports, &names) < 0)
+		failure_forget();
+}
+
 int vports_apply(struct devices *devices, const struct vport_list *list, struct arena *arena,
 		 struct vport_apply_result *result, struct policy_errors *errors)
 {
-	_cleanup_plans_ struct plans plans = {};
+	_cleanup_plans_ struct plans plans = {
+		.drift = list_drift_begin(devices->editor->instance->db, arena)};
 	int r = make_plans(devices->editor, list, &plans);
 
 	if (r == 0)
-		r = pass_gate(devices->editor, &plans, list->request->force);
+		r = pass_gate(devices->editor, &plans, list->request);
 	if (r < 0)
 		return r;
 	report_plans(&plans, arena, result);
@@ -457,5 +478,7 @@ int vports_apply(struct devices *devices, const struct vport_list *list, struct 
 		r = change_old(devices->editor, &plans, arena, &result->opened, errors);
 	if (r == 0 && plans.nr)
 		r = devices_scan(devices);
+	if (r == 0 && !list->request->if_match)
+		note_listed(devices->editor->vports, &list->request->vports, &plans.drift);
 	return r;
 }

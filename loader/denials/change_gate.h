@@ -4,12 +4,12 @@
 
 /* The checks behind every command that changes rules, members, tags, machines or hosts. They run in
  * the dfwd that accepts the change, and never when a host follows the cluster log. Both functions
- * return 0 or fail(). */
+ * return 0 or fail(), and within a task also as sandbox_run(). */
 
 #include "libdfw/model/checks.h"
 #include "loader/host/proposed_state.h"
 
-/* Makes the lockout check and the check for lost denials, unless `force` names them. */
+/* Makes the lockout check and the check of denials, unless `force` names them. */
 int change_gate(const struct vport_editor *editor, const struct proposed_change *change,
 		struct force force);
 /* Checks the denials of the policy that an update makes. lockout_check_policy() comes first, since

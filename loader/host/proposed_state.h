@@ -21,7 +21,7 @@ struct proposed_vport {
 /* A change of the tags of any VM or machine. */
 struct proposed_retag {
 	const struct policy_vport *before;
-	const struct policy_vport *after; /* NULL if it is forgotten */
+	const struct policy_vport *after;
 };
 
 /* A zeroed struct changes nothing. */
@@ -36,11 +36,14 @@ struct proposed_change {
 
 	const struct proposed_vport *vports;
 	size_t nr_vports;
+	bool is_list; /* they come from a list, which may set a mode without meaning to */
+	struct string_list undone; /* what that list would undo, a line for each */
 	/* For VMs that `vports` lacks. The lockout check does not see these. */
 	const struct proposed_retag *retagged;
 	size_t nr_retagged;
 
 	const struct machine_set *machines; /* all machines outside, if any of them changes */
+	bool moves_are_meant; /* a denial follows its machine, and frees the former addresses */
 
 	bool founds_cluster;
 	bool leaves_cluster;

@@ -113,7 +113,6 @@ static void find_still_covered(const struct group_members *members, struct arena
 			       const struct prefix_list *removed, struct members_result *result)
 {
 	const char *single = policy_members_single(arena, result->group);
-	const char *loaded = policy_members_loaded(arena, single);
 	const size_t length = (size_t)(strchrnul(single, MEMBERS_ZONE) - single);
 
 	for (size_t i = 0; i < members->nr_groups; i++) {
@@ -128,22 +127,23 @@ static void find_still_covered(const struct group_members *members, struct arena
 			return;
 		}
 	}
-	result->still_covered = describe_cover(arena, group_members_of(members, single), removed);
-	if (!result->still_covered && loaded)
-		result->still_covered =
-			describe_cover(arena, group_members_of(members, loaded), removed);
+	for (size_t i = 0; i < members->nr_groups && !result->still_covered; i++)
+		if (policy_members_belong_to(members->groups[i].name, single))
+			result->still_covered =
+				describe_cover(arena, &members->groups[i].list, removed);
 }
 
-/* Counts the single entries together with the loaded list. */
+/* Counts the single entries together with the loaded lists. */
 static size_t count_members(const struct group_members *members, struct arena *arena,
 			    const char *name)
 {
 	const char *single = policy_members_single(arena, name);
-	const char *loaded = policy_members_loaded(arena, single);
+	size_t nr = 0;
 
-	if (!loaded)
-		return group_members_of(members, name)->nr;
-	return group_members_of(members, single)->nr + group_members_of(members, loaded)->nr;
+	for (size_t i = 0; i < members->nr_groups; i++)
+		if (policy_members_belong_to(members->groups[i].name, single))
+			nr += members->groups[i].list.nr;
+	return nr;
 }
 
 /* A colleague may have added or prolonged a member since the caller has seen the group. */

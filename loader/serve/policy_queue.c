@@ -36,12 +36,14 @@ enum call_kind {
 	/* a change of vports or groups, postponed because such changes keep restarting a
 	 * compilation */
 	CALL_DEFERRED,
-	CALL_LIST, /* a long update of a group, which a helper thread prepares */
+	CALL_LIST,  /* a long update of a group, which a helper thread prepares */
+	CALL_CHECK, /* a change of vports or groups, whose check of denials may take long */
 	CALL_NOT_QUEUED,
 };
 
-static const size_t max_running[] = {[CALL_DRY_RUN] = 1, [CALL_PROBE] = 1,    [CALL_APPLY] = 2,
-				     [CALL_ROLLOUT] = 1, [CALL_DEFERRED] = 1, [CALL_LIST] = 1};
+static const size_t max_running[] = {
+	[CALL_DRY_RUN] = 1,  [CALL_PROBE] = 1, [CALL_APPLY] = 2, [CALL_ROLLOUT] = 1,
+	[CALL_DEFERRED] = 1, [CALL_LIST] = 1,  [CALL_CHECK] = 4};
 
 struct queued_call {
 	struct queued_call *next;
@@ -191,6 +193,26 @@ static bool may_be_deferred(const struct control_call *call)
 	return word_listed("apply-here link-remote-vports link-inventory vport-del", name);
 }
 
+/* Whether the call may ask the diff, for which a block or a quarantine must not wait. */
+static bool may_be_checked(const struct control_call *call)
+{
+	const json_t *arguments = call->request->arguments;
+	const json_t *given = json_object_get(arguments, "force");
+	const char *name = call->operation->name;
+	struct force force = {};
+
+	if (word_listed("members-add members-del members-compare", name)) {
+		if (policy_members_are_blocks(json_text_or(arguments, "name", "")))
+			return false;
+	} else if (!word_listed("vport-set vm-set-here apply-here machine-write membership-check",
+				name)) {
+		return false;
+	}
+	if (given && record_decode(force, given, NULL, &force) < 0)
+		return false;
+	return !is_waived_by_name(force, CHECK_LOST_DENIAL) && !sets_quarantine(arguments);
+}
+
 static void run_deferred(struct policy_queue *queue, struct control_call *call)
 {
 	/* Check the permission again: the vport or group may have changed owner while the call
@@ -281,6 +303,7 @@ static void append_call(struct policy_queue *queue, struct control_call *call, e
 		.task.interrupt = queue->loop->epoll,
 		.task.limits = queue->policies->instance->config.compiler,
 		.task.must_finish = kind != CALL_DRY_RUN,
+		.task.only_checks = kind == CALL_CHECK,
 	};
 	record_copy(rpc_request, &queued->arena, &queued->request, call->request);
 	call->request = &queued->request;
@@ -303,6 +326,8 @@ int policy_queue_submit(struct policy_queue *queue, struct control_call *call)
 	const bool overtakes = kind == CALL_APPLY && call_is_rollback(queue, call);
 
 	keep_link_in_order(queue, call->operation);
+	if (may_be_checked(call) && has_place(queue, call, CALL_CHECK))
+		kind = CALL_CHECK;
 	if (policy_queue_defers_changes(queue) && may_be_deferred(call) &&
 	    has_place(queue, call, CALL_DEFERRED))
 		kind = CALL_DEFERRED;

@@ -11,7 +11,8 @@
  * several times, these changes are deferred until the request has ended. Quarantines, blocked
  * addresses, rollbacks and migrations are never deferred.
  *
- * A long update of a group waits here, too, while a helper thread prepares it. */
+ * A long update of a group waits here, too, while a helper thread prepares it. So does a change
+ * of vports or members, while a sandbox checks its denials. */
 
 #include "ops/rpc/server.h"
 #include "common/system/loop.h"

@@ -134,6 +134,7 @@ static int set_vms_here(const struct dfwd_request *request, struct arena *arena,
 		return 0;
 	if (arguments->change.name)
 		*list_push(arena, &changes) = arguments->change;
+	edit.is_import = arguments->machines.nr > 0;
 	only_confirms = changes.nr && !batch->elsewhere.nr && !arguments->machines.nr;
 	list_for_each (change, &changes)
 		only_confirms &= change->confirms;

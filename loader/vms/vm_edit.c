@@ -672,7 +672,7 @@ static int pass_gate(const struct vm_edit *edit, struct force force)
 	struct proposed_vport *vports =
 		arena_new(edit->arena, struct proposed_vport, edit->changes.nr);
 	struct proposed_retags retagged = {};
-	struct proposed_change proposed = {.vports = vports};
+	struct proposed_change proposed = {.vports = vports, .moves_are_meant = edit->is_import};
 	_cleanup_machine_set_ struct machine_set *machines = NULL;
 
 	list_for_each (change, &edit->changes)

@@ -42,6 +42,7 @@ struct vm_edit {
 	struct string_list vports;	   /* the same, in the order of the plans */
 	struct planned_machines machines;
 	LIST_OF(struct disputed_record) disputed;
+	bool is_import;	  /* an inventory says where its machines are */
 	bool is_written;  /* the commit has changed the inventory */
 	const char *fact; /* in a cluster: one that it has written */
 };

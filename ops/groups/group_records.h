@@ -52,7 +52,10 @@ RECORD_DECLARE(group_address, GROUP_ADDRESS_FIELDS);
 	  "an address, a prefix, or another member in the policy's language")                      \
 	F(optional_string, network, TENANT, "only if it was added with --network: where it holds", \
 	  .omit_empty = true)                                                                      \
-	F(boolean, from_file, TENANT, "true: it is in the group's loaded list",                    \
+	F(boolean, from_file, TENANT, "true: it is in one of the group's loaded lists",            \
+	  .omit_empty = true)                                                                      \
+	F(optional_string, list, TENANT, "the name of that list", .omit_empty = true)              \
+	F(optional_string, only_on, VIEWER, "the host that has it, if no other has",               \
 	  .omit_empty = true)                                                                      \
 	F(optional_string, feed, VIEWER, "the feed that lists it", .omit_empty = true)             \
 	F(boolean, added, TENANT, "true: `group add` added it; false: the policy names it")        \
@@ -96,9 +99,11 @@ RECORD_DECLARE(group_change_arguments, GROUP_CHANGE_ARGUMENTS_FIELDS);
 #define GROUP_ADD_ARGUMENTS_FIELDS(F)                                                            \
 	F(group_change_arguments, common, TENANT, "", .embedded = true)                          \
 	F(boolean, exact, OPERATOR, "true: the group has no loaded list, as that of a follower") \
-	F(boolean, from_file, TENANT, "true: the members belong to the group's loaded list")     \
+	F(boolean, from_file, TENANT, "has no effect; give `list`")                              \
+	F(optional_string, list, TENANT, "the loaded list that the members belong to",           \
+	  .omit_empty = true)                                                                    \
 	F(boolean, replace, TENANT,                                                              \
-	  "true: likewise, and then remove the other members of that list")
+	  "true: then remove the other members of that list, or of the one without a name")
 RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 
 #define MEMBERS_RESULT_FIELDS(F)                                                                   \
@@ -110,7 +115,7 @@ RECORD_DECLARE(group_add_arguments, GROUP_ADD_ARGUMENTS_FIELDS);
 	F(u64, members, TENANT, "current number of members added at run time")                     \
 	F(u64, permanent, TENANT,                                                                  \
 	  "members that stay for good although a time is given; absent: none", .omit_empty = true) \
-	F(u64, spared, TENANT, "after replacing: the single entries, which stay",                  \
+	F(u64, spared, TENANT, "after replacing: the members outside that list, which stay",       \
 	  .omit_empty = true)                                                                      \
 	F(boolean, local, TENANT, "true: only this non-operator host has changed",                 \
 	  .omit_empty = true)                                                                      \

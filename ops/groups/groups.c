@@ -260,6 +260,7 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 			   struct listed_member_list *members)
 {
 	const char *feed = policy_members_feed(some->name);
+	const char *list_name = policy_members_list(some->name);
 	const char *network =
 		strchr(policy_members_single(reading->arena, some->name), MEMBERS_ZONE);
 	const size_t nr = some->list.nr;
@@ -269,6 +270,8 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 	const int64_t now = time(NULL);
 	int r = 0;
 
+	if (list_name)
+		list_name = list_name[0] ? arena_strdup(reading->arena, list_name) : NULL;
 	if (feed)
 		feed = arena_strdup(reading->arena, feed);
 	if (network)
@@ -291,6 +294,7 @@ static int add_member_rows(struct group_reading *reading, const struct member_gr
 			.network = network,
 			.feed = feed,
 			.from_file = policy_members_are_loaded(some->name),
+			.list = list_name,
 			.added = true,
 			.left_s = row.left_s,
 		};
@@ -456,9 +460,9 @@ struct group_union {
 
 /* Merges one member from a host's answer, without duplicating rows. The addresses of vports are
  * taken only if `with_vports` is set: one host's answer suffices, since each host knows all vports
- * and their conflicts. */
+ * and their conflicts. `host` is NULL if no other has answered. */
 static void unite_member(struct group_union *all, const struct listed_member *member,
-			 bool with_vports)
+			 const char *host, bool with_vports)
 {
 	const char *key = arena_printf(all->arena, "%d\n%s\n%s", member->added,
 				       string_or(member->network, ""), member->member);
@@ -467,6 +471,9 @@ static void unite_member(struct group_union *all, const struct listed_member *me
 	if (hash_table_number(all->arena, &all->positions, key, strlen(key), &at)) {
 		*list_push(all->arena, &all->members) = *member;
 		all->members.items[at].contents = (struct group_address_list){};
+		all->members.items[at].only_on = member->added ? host : NULL;
+	} else if (!streq(all->members.items[at].only_on, host)) {
+		all->members.items[at].only_on = NULL;
 	}
 	list_for_each (row, &member->contents) {
 		const bool is_vport_address = row->owner.vport && !row->name;
@@ -499,9 +506,10 @@ static int merge_group(const struct dfw_context *context, struct arena *arena,
 	(void)arguments;
 	list_for_each (answer, answers) {
 		const bool with_vports = context->host || !own || streq(answer->origin.host, own);
+		const char *host = answers->nr > 1 ? answer->origin.host : NULL;
 
 		list_for_each (member, answer->result)
-			unite_member(&all, member, with_vports);
+			unite_member(&all, member, host, with_vports);
 	}
 	list_for_each (member, &all.members)
 		list_sort(&member->contents, by_vport);

@@ -6,6 +6,8 @@
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/policy/group_members.h"
 #include "libdfw/model/policy/policy_members.h"
+#include "libdfw/model/valid_names.h"
+#include "libdfw/store/members.h"
 #include "ops/groups/changes.h"
 
 /* The timeout for other hosts is AWAIT_MS, plus 1 ms for every MEMBERS_PER_MS members. */
@@ -13,6 +15,7 @@
 #define MEMBERS_PER_MS 10
 
 #define MAX_WITH_REASON 200000 /* in one command, since each reason is a row of state.db */
+#define MAX_LISTS	32     /* of one group */
 #define FEW_SINGLES	2      /* a list may well share so many entries with the single ones */
 
 /* ---- The steps ------------------------------------------------------------------------------- */
@@ -354,61 +357,108 @@ static int count_change(const struct dfw_context *context, struct arena *arena,
 	return 0;
 }
 
-/* A group's first list may find its own earlier version among the single entries. Doubt about an
- * entry then narrows an allowance, and widens a denial. */
-enum singles_fate { SINGLES_STAY, LISTED_SINGLES_GO, ALL_SINGLES_GO };
-
-static enum singles_fate find_singles_fate(const struct members_result *result, bool only_allows,
-					   size_t nr_listed, size_t nr_common)
+/* Lists the loaded lists that this host has for "GROUP" or "GROUP%NETWORK". The one without a name
+ * comes first, even if it is empty. */
+static struct string_list find_loaded_lists(const struct dfw_context *context, struct arena *arena,
+					    const char *single)
 {
-	const bool is_first = result->added.value == (int64_t)nr_listed && !result->removed.value;
+	const char *nameless = policy_members_loaded(arena, single, "");
+	struct string_list all = {}, lists = {};
 
-	if (is_first && only_allows && nr_common)
-		return ALL_SINGLES_GO;
-	if (is_first && nr_common > FEW_SINGLES && nr_common > nr_listed / 2)
-		return LISTED_SINGLES_GO;
-	return SINGLES_STAY;
+	if (!nameless)
+		return lists;
+	*list_push(arena, &lists) = nameless;
+	if (saved_members_names(context->instance, arena, &all) < 0)
+		failure_forget();
+	list_for_each (name, &all)
+		if (policy_members_belong_to(*name, single) && !streq(*name, single))
+			string_list_add(arena, &lists, *name);
+	return lists;
 }
 
-/* After a replacement, removes those single entries that must go. If it is forced, all do. */
-static int settle_single_entries(const struct dfw_context *context, struct arena *arena,
-				 const struct group_change_arguments *arguments,
-				 struct members_result *result)
+/* A list that has just replaced its earlier version. */
+struct loaded_list {
+	const struct group_change_arguments *arguments;
+	struct prefix_list members;
+	bool is_first; /* its group had no list of that name */
+};
+
+/* A new list may find its own earlier version among the group's other entries. Doubt about an entry
+ * then narrows an allowance, and widens a denial. */
+enum others_fate { OTHERS_STAY, LISTED_OTHERS_GO, ALL_OTHERS_GO };
+
+static enum others_fate find_others_fate(const struct loaded_list *list, const char *name,
+					 const struct replacement *others, size_t nr_common)
+{
+	const bool has_name = string_or(policy_members_list(name), "")[0] != '\0';
+
+	if (has_name && list->is_first && others->only_allows && nr_common > others->extra.nr / 2)
+		return ALL_OTHERS_GO;
+	if (has_name)
+		return OTHERS_STAY;
+	if (may_undo_work(list->arguments->change.force))
+		return ALL_OTHERS_GO;
+	if (list->is_first && others->only_allows && nr_common)
+		return ALL_OTHERS_GO;
+	if (list->is_first && nr_common > FEW_SINGLES && nr_common > list->members.nr / 2)
+		return LISTED_OTHERS_GO;
+	return OTHERS_STAY;
+}
+
+/* After a replacement, removes what must go of the single entries or of another list. */
+static int settle_others(const struct dfw_context *context, struct arena *arena,
+			 const struct loaded_list *list, const char *name,
+			 struct members_result *result)
 {
 	const struct members_change nothing = {
-		.name = arguments->change.name,
+		.name = name,
 		.members = encode_prefixes(arena, &(struct prefix_list){}),
 		.force = {CHECK_LOCKOUT | CHECK_LOST_DENIAL}};
 	const struct members_compare_arguments comparison = {nothing, .remove = true};
 	struct update update = {.arena = arena, .arguments = {nothing, .if_present = true}};
-	_cleanup_(replacement_free) struct replacement singles = {};
-	_cleanup_prefixes_ struct prefix_list listed = {}, others = {};
-	struct prefix_list *leaving = &singles.extra;
+	_cleanup_(replacement_free) struct replacement others = {};
+	_cleanup_prefixes_ struct prefix_list unlisted = {};
+	struct prefix_list *leaving = &others.extra;
 	struct members_result done;
-	enum singles_fate fate;
-	int r = find_differences(context, arena, &comparison, &singles);
-	const size_t nr = singles.extra.nr;
+	enum others_fate fate;
+	const int r = find_differences(context, arena, &comparison, &others);
+	const size_t nr = others.extra.nr;
 
 	if (r < 0 || !nr)
 		return r;
-	r = unite_prefixes(&listed, arguments->change.members);
-	if (r < 0)
-		return r;
-	prefix_list_change(&others, leaving, true);
-	prefix_list_remove(&others, &listed);
-	fate = find_singles_fate(result, singles.only_allows, listed.nr, nr - others.nr);
-	if (fate == ALL_SINGLES_GO || is_waived_by_name(arguments->change.force, CHECK_LOST_DENIAL))
-		result->removed.value += (int64_t)others.nr;
-	else if (fate == LISTED_SINGLES_GO)
-		prefix_list_remove(leaving, &others);
+	prefix_list_change(&unlisted, leaving, true);
+	prefix_list_remove(&unlisted, &list->members);
+	fate = find_others_fate(list, name, &others, nr - unlisted.nr);
+	if (fate == ALL_OTHERS_GO)
+		result->removed.value += (int64_t)unlisted.nr;
+	else if (fate == LISTED_OTHERS_GO)
+		prefix_list_remove(leaving, &unlisted);
 	else
 		prefix_list_free(leaving);
-	result->spared = nr - leaving->nr;
-	result->members = listed.nr + result->spared;
-	if (!leaving->nr || arguments->dry_run)
+	result->spared += nr - leaving->nr;
+	if (!leaving->nr || list->arguments->dry_run)
 		return 0;
 	update.arguments.change.members = encode_prefixes(arena, leaving);
 	return change_members(context, &update, &done);
+}
+
+/* `loaded` is the list that was replaced, and `lists` are those that the group had before. */
+static int settle_all_others(const struct dfw_context *context, struct arena *arena,
+			     const struct group_change_arguments *arguments, const char *loaded,
+			     const struct string_list *lists, struct members_result *result)
+{
+	struct loaded_list list = {.arguments = arguments};
+	int r = unite_prefixes(&list.members, arguments->change.members);
+
+	list.is_first = result->added.value == (int64_t)list.members.nr && !result->removed.value;
+	if (r == 0)
+		r = settle_others(context, arena, &list, arguments->change.name, result);
+	list_for_each (name, lists)
+		if (r == 0 && !streq(*name, loaded))
+			r = settle_others(context, arena, &list, *name, result);
+	result->members = list.members.nr + result->spared;
+	prefix_list_free(&list.members);
+	return r;
 }
 
 /* Without a list of its own, a file's entries cannot be told from single ones. */
@@ -425,7 +475,7 @@ static int check_nothing_removed(const struct dfw_context *context, struct arena
 		ERROR_LOST_DENIAL,
 		"this network has no list of its own for files, so the %jd members to be "
 		"removed may be single entries; nothing was changed; give "
-		"--force=lost-denial if that is meant",
+		"--force=undone-work if that is meant",
 		(intmax_t)result.removed.value);
 }
 
@@ -455,52 +505,50 @@ static int add_to_list(const struct dfw_context *context, struct arena *arena,
 	return r;
 }
 
-/* A group's first file begins its loaded list. A further one that does not replace it is somebody
- * else's, such as an incident's, and must outlast the next replacement. */
-static bool is_first_file(const struct dfw_context *context, struct arena *arena,
-			  const char *loaded)
+static int check_list(const char *list, const char *loaded, const struct string_list *lists)
 {
-	const struct members_compare_arguments comparison = {
-		.change = {.name = loaded,
-			   .members = encode_prefixes(arena, &(struct prefix_list){}),
-			   .force = {CHECK_LOCKOUT | CHECK_LOST_DENIAL}},
-		.remove = true};
-	struct members_difference found;
-
-	if (!loaded || context->host)
-		return false;
-	if (operation_invoke(members_compare, context, arena, &comparison, &found) == 0)
-		return found.members == 0;
-	failure_forget();
-	return false;
+	if (list[0] && (strlen(list) > LIST_NAME_MAX || !instance_name_valid(list)))
+		return fail_invalid("list: a name has up to %zu letters, digits, '_' and '-'",
+				    LIST_NAME_MAX);
+	if (loaded && lists->nr > MAX_LISTS && !string_list_has(lists, loaded))
+		return fail_invalid("list: a group can have %d lists; name one of those that "
+				    "`dfwctl group show` prints",
+				    MAX_LISTS);
+	return 0;
 }
 
 static int add_members(const struct dfw_context *context, struct arena *arena,
 		       const struct group_add_arguments *arguments, struct members_result *result)
 {
 	struct members_change change = arguments->common.change;
-	const char *loaded = policy_members_loaded(arena, change.name);
-	bool loads = !arguments->exact && !policy_members_feed(change.name);
+	const char *list = string_or(arguments->list, "");
+	const bool loads = (list[0] || arguments->replace) && !arguments->exact &&
+			   !policy_members_feed(change.name);
+	const char *loaded = loads ? policy_members_loaded(arena, change.name, list) : NULL;
+	struct string_list lists = {};
 	int r = given_reason_check(change.reason);
 
+	if (loaded)
+		lists = find_loaded_lists(context, arena, change.name);
+	if (r == 0)
+		r = check_list(list, loaded, &lists);
 	if (r < 0)
 		return r;
 	if (change.reason && prefix_list_packed(change.members) > MAX_WITH_REASON)
 		return fail_invalid("reason: can be given for at most %d members", MAX_WITH_REASON);
 	if (change.base_s.set && arguments->replace)
 		return fail_invalid("a base is for single members, and not for a replacement");
-	if (loads && !arguments->replace)
-		loads = arguments->from_file && is_first_file(context, arena, loaded);
-	if (loads && loaded)
+	change.force.checks &= ~(uint32_t)CHECK_UNDONE_WORK; /* dfwd has no such check */
+	if (loaded)
 		change.name = loaded;
-	else if (loads && arguments->replace && !is_waived_by_name(change.force, CHECK_LOST_DENIAL))
+	else if (loads && arguments->replace && !may_undo_work(arguments->common.change.force))
 		r = check_nothing_removed(context, arena, &change);
 	if (r == 0)
 		r = add_to_list(context, arena, arguments, &change, result);
 	result->group = arguments->common.change.name;
-	if (r < 0 || !loads || !loaded || !arguments->replace)
+	if (r < 0 || !loaded || !arguments->replace)
 		return r;
-	return settle_single_entries(context, arena, &arguments->common, result);
+	return settle_all_others(context, arena, &arguments->common, loaded, &lists, result);
 }
 OPERATION_RUNS(group_add, add_members);
 
@@ -513,40 +561,49 @@ const struct operation operation_group_add = {
 	.run = stub_group_add,
 };
 
-/* Removes the members from the single entries and from the loaded list, whichever have them. */
-static int remove_from_both(const struct dfw_context *context, struct update *single, bool dry_run,
-			    struct members_result *result)
+/* Removes the members from the single entries and from the loaded lists, whichever have them. */
+static int remove_from_all(const struct dfw_context *context, struct update *single, bool dry_run,
+			   struct members_result *result)
 {
 	const char *name = single->arguments.change.name;
+	const struct string_list lists = find_loaded_lists(context, single->arena, name);
 	struct members_compare_arguments comparison = {single->arguments.change, .remove = true};
-	struct update loaded = *single;
-	struct members_result first = {};
-	int64_t nr_loaded = 0, nr_single;
-	int r;
+	struct string_list holders = {};
+	struct update each = *single;
+	int64_t nr_loaded = 0, nr_removed = 0, nr;
+	int r = 0;
 
-	loaded.arguments.change.name = policy_members_loaded(single->arena, name);
-	if (loaded.arguments.change.name)
-		nr_loaded = count_present(context, &loaded);
-	if (nr_loaded == -ECANCELED ||
-	    (nr_loaded < 0 && failure_error((int)nr_loaded).code == ERROR_LOST_DENIAL))
-		return (int)nr_loaded;
-	failure_forget();
+	list_for_each (list, &lists) {
+		each.arguments.change.name = *list;
+		nr = count_present(context, &each);
+		if (nr == -ECANCELED ||
+		    (nr < 0 && failure_error((int)nr).code == ERROR_LOST_DENIAL))
+			return (int)nr;
+		failure_forget();
+		nr_loaded += MAX(nr, 0);
+		if (nr > 0)
+			*list_push(single->arena, &holders) = *list;
+	}
 	if (dry_run) {
 		r = count_change(context, single->arena, &comparison, result);
-		result->removed.value += MAX(nr_loaded, 0);
+		result->removed.value += nr_loaded;
 		return r;
 	}
-	if (nr_loaded <= 0)
+	if (!holders.nr)
 		return change_members(context, single, result);
-	nr_single = count_present(context, single);
-	if (nr_single < 0)
-		return (int)nr_single;
-	single->arguments.if_present = loaded.arguments.if_present = true;
-	r = nr_single ? change_members(context, single, &first) : 0;
-	if (r == 0)
-		r = change_members(context, &loaded, result);
+	nr = count_present(context, single);
+	if (nr < 0)
+		return (int)nr;
+	if (nr > 0)
+		*list_push(single->arena, &holders) = name;
+	each.arguments.if_present = true;
+	for (size_t i = 0; i < holders.nr && r == 0; i++) {
+		each.arguments.change.name = holders.items[i];
+		r = change_members(context, &each, result);
+		nr_removed += result->removed.value;
+	}
 	result->group = name;
-	result->removed.value += first.removed.value;
+	result->removed.value = nr_removed;
 	return r;
 }
 
@@ -559,7 +616,7 @@ static int delete_members(const struct dfw_context *context, struct arena *arena
 		.everywhere = arguments->everywhere,
 		.arguments.change = arguments->change,
 	};
-	const int r = remove_from_both(context, &update, arguments->dry_run, result);
+	const int r = remove_from_all(context, &update, arguments->dry_run, result);
 
 	/* An editor does not see feeds. */
 	if (r < 0 || !result->feed || context->view)

@@ -106,7 +106,7 @@ static bool follows_text(const char *instance, const struct tier_texts *tier)
 }
 
 /* Says how the new text contradicts the part, or returns NULL. It may keep what it said before, so
- * that a tenant's change does not stop the operator's. But each denial must be in force. */
+ * that a tenant's change does not stop the operator's. */
 static const char *text_conflict(struct arena *arena, const struct tier_texts *tier)
 {
 	const struct content *written = &tier->written, *part = &tier->part;
@@ -115,9 +115,8 @@ static const char *text_conflict(struct arena *arena, const struct tier_texts *t
 		first_missing(&written->definitions, &part->definitions, &tier->before.definitions);
 	const char *difference = "other rules";
 
-	if (!missing)
-		missing = first_missing(changes_rules ? &written->rules : &written->denials,
-					&part->rules, NULL);
+	if (!missing && changes_rules)
+		missing = first_missing(&written->rules, &part->rules, NULL);
 	if (missing)
 		difference = arena_printf(arena, "no `%.*s`", (int)MIN(strcspn(missing, "\n"), 120),
 					  missing);
@@ -129,6 +128,20 @@ static const char *text_conflict(struct arena *arena, const struct tier_texts *t
 		"text and change it with `policy edit %s`, or replace the part with "
 		"`policy apply --reclaim %s`",
 		tier->name, difference, tier->name, tier->name);
+}
+
+/* The operator may think that the denials of its text are in force. */
+static void warn_of_lifted(struct arena *arena, const struct tier_texts *tier,
+			   struct policy_change *change)
+{
+	const char *lifted = first_missing(&tier->written.denials, &tier->part.rules, NULL);
+
+	if (lifted)
+		*list_push(arena, &change->warnings) =
+			arena_printf(arena,
+				     "tier %s is delegated, and its part no longer has `%.120s`; "
+				     "`policy apply --reclaim %s` restores it",
+				     tier->name, lifted, tier->name);
 }
 
 /* Says why a rollback would leave a change of the tier in force, or returns NULL. */
@@ -188,6 +201,8 @@ void delegation_merge_text(const char *instance, struct arena *arena, struct pol
 			change->conflict = rollback_conflict(arena, &tier, restored);
 		else if (!change->conflict)
 			change->conflict = text_conflict(arena, &tier);
+		if (!restored && !string_list_has(&reclaimed, *name))
+			warn_of_lifted(arena, &tier, change);
 	}
 	change->whole =
 		bundle_take_parts(arena, &change->whole, &(struct policy_bundle){}, &reclaimed);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps a file or a rollback from erasing the edits that no file has. */
 #include "ops/policy/drift.h"
+#include "common/base/hash.h"
 #include "libdfw/control/audit_log.h"
 #include "libdfw/model/policy/followed_files.h"
 #include "policy/edit/statements.h"
@@ -106,19 +107,29 @@ static const char *shown_edits(struct arena *arena, const struct policy_edits *e
 	return text;
 }
 
-static int refuse_file(struct arena *arena, const struct drift *drift)
+/* Notes a finding. The refusal waits for those of dfwd, see policy_change_check(). */
+static void note_undone(struct arena *arena, struct policy_change *change, const char *heading,
+			const struct policy_edits *edits, const char *advice)
+{
+	change->undone = arena_printf(arena, "%s%s:%s\n%s, give --force=undone-work\n",
+				      string_or(change->undone, ""), heading,
+				      shown_edits(arena, edits), advice);
+}
+
+static void note_undone_edits(struct arena *arena, struct policy_change *change,
+			      const struct drift *drift)
 {
 	const char *since = "that no file is known to have made";
 
 	if (drift->file.policy.generation)
 		since = arena_printf(arena, "that were made since generation %u",
 				     drift->file.policy.generation);
-	return fail_detail(
-		ERROR_LOST_DENIAL,
-		"this file would undo edits of the policy %s:%s\nnothing was changed; to "
-		"keep them, make them in the file too (`dfwctl policy show` prints the "
-		"active text); to discard them, give --force=lost-denial",
-		since, shown_edits(arena, &drift->edits));
+	note_undone(
+		arena, change,
+		arena_printf(arena, "this file would undo edits of the policy %s", since),
+		&drift->edits,
+		"to keep them, make them in the file too (`dfwctl policy show` prints the active "
+		"text); to discard them");
 }
 
 static void add_denials(struct arena *arena, const struct policy_edits *edits,
@@ -130,8 +141,8 @@ static void add_denials(struct arena *arena, const struct policy_edits *edits,
 }
 
 /* A write ends the report of a fork, so a file must have the denials of the side that has lost. */
-static int check_lost_sides(const char *instance, struct arena *arena,
-			    const struct policy_change *change, struct drift drift)
+static int check_lost_sides(const char *instance, struct arena *arena, struct policy_change *change,
+			    struct drift drift)
 {
 	uint32_t number = UINT32_MAX;
 
@@ -147,12 +158,12 @@ static int check_lost_sides(const char *instance, struct arena *arena,
 		list_edits(arena, &lost, &change->whole, &drift);
 		add_denials(arena, &drift.edits, &denials);
 		if (denials.nr)
-			return fail_detail(
-				ERROR_LOST_DENIAL,
-				"generation %u has lost in a fork, and this file lacks its "
-				"denials:%s\nnothing was changed; add them to the file, or "
-				"give --force=lost-denial",
-				number, shown_edits(arena, &denials));
+			note_undone(arena, change,
+				    arena_printf(arena,
+						 "generation %u has lost in a fork, and this file "
+						 "lacks its denials",
+						 number),
+				    &denials, "add them to the file; to discard them");
 	}
 	return 0;
 }
@@ -170,7 +181,7 @@ static bool replaces_part(const struct dfw_context *context, const struct policy
 int drift_check_file(const struct dfw_context *context, struct arena *arena,
 		     struct policy_change *change)
 {
-	const bool is_forced = is_waived_by_name(change->options->force, CHECK_LOST_DENIAL);
+	const bool is_forced = may_undo_work(change->options->force);
 
 	list_for_each (part, &change->update.parts) {
 		struct drift drift;
@@ -189,7 +200,7 @@ int drift_check_file(const struct dfw_context *context, struct arena *arena,
 			policy_change_expect(arena, change, *part);
 		list_edits(arena, &change->base, &change->whole, &drift);
 		if (drift.edits.nr)
-			return refuse_file(arena, &drift);
+			note_undone_edits(arena, change, &drift);
 		r = check_lost_sides(context->instance, arena, change, drift);
 		if (r < 0)
 			return r;
@@ -211,30 +222,96 @@ static bool undoes_own_last_change(const struct dfw_context *context, struct are
 	return previous <= change->restored.generation;
 }
 
-int drift_check_rollback(const struct dfw_context *context, struct arena *arena,
-			 struct policy_change *change)
+/* A rollback is the brake, so nothing stops it from closing what an edit has opened. */
+static bool has_only_opened(const struct policy_edit *edit)
 {
-	struct policy_edits denials = {};
+	if (edit->added_rule)
+		return edit->added_rule->action == DFW_ACTION_ALLOW;
+	return edit->removed_rule && rule_denies(edit->removed_rule);
+}
 
-	if (change->is_blind || is_waived_by_name(change->options->force, CHECK_LOST_DENIAL))
-		return 0;
+void drift_check_rollback(const struct dfw_context *context, struct arena *arena,
+			  struct policy_change *change)
+{
+	struct policy_edits undone = {};
+
+	if (change->is_blind || may_undo_work(change->options->force))
+		return;
 	list_for_each (part, &change->update.parts) {
 		struct drift drift = find_drift(context->instance, arena, &change->base, *part);
 
 		if (!drift.exists || undoes_own_last_change(context, arena, change, *part))
 			continue;
 		list_edits(arena, &change->base, &change->whole, &drift);
-		add_denials(arena, &drift.edits, &denials);
+		list_for_each (edit, &drift.edits)
+			if (!has_only_opened(edit))
+				*list_push(arena, &undone) = *edit;
 	}
-	if (!denials.nr)
-		return 0;
-	return fail_detail(
-		ERROR_LOST_DENIAL,
-		"the rollback to generation %u would also take these denials away, which "
-		"no file has:%s\nnothing was changed; give --force=lost-denial if that is "
-		"meant",
-		change->restored.generation, shown_edits(arena, &denials));
+	if (undone.nr)
+		note_undone(arena, change,
+			    arena_printf(arena,
+					 "the rollback to generation %u would also undo these "
+					 "edits, which no file has",
+					 change->restored.generation),
+			    &undone, "if that is meant");
 }
+
+/* ---- Removed denials ------------------------------------------------------------------------- */
+
+/* Returns the ends of the lines that may be denials, from their action on. */
+static struct string_list list_denying_lines(struct arena *arena, const struct policy_bundle *texts)
+{
+	static const char *const words[] = {"drop", "reject"};
+	struct string_list lines = {};
+
+	list_for_each (file, &texts->files)
+		for (size_t i = 0; i < ARRAY_SIZE(words) && !file_is_followed(file->name); i++)
+			for (const char *at = file->text; (at = strstr(at, words[i]));) {
+				const size_t length = strcspn(at, "\n");
+
+				*list_push(arena, &lines) = arena_copy(arena, at, length);
+				at += length;
+			}
+	return lines;
+}
+
+/* Spares most changes the two parses that an exact answer takes. */
+static bool may_remove_denials(const struct policy_change *change)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct string_list before = list_denying_lines(&arena, texts_before(change));
+	const struct string_list after = list_denying_lines(&arena, &change->whole);
+	struct hash_table kept = {};
+
+	list_for_each (line, &after)
+		hash_table_add_name(&arena, &kept, *line, &kept);
+	list_for_each (line, &before)
+		if (!hash_table_find_name(&kept, *line))
+			return true;
+	return after.nr < before.nr;
+}
+
+void drift_name_removed_denials(struct arena *arena, struct policy_change *change)
+{
+	struct policy_edits removed = {};
+
+	if (change->is_blind || !change->base.policy.generation || !may_remove_denials(change))
+		return;
+	list_for_each (part, &change->update.parts) {
+		struct drift drift = {.part = *part, .exists = true};
+
+		list_edits(arena, &change->base, &change->whole, &drift);
+		add_denials(arena, &drift.edits, &removed);
+	}
+	list_for_each (edit, &removed)
+		edit->line += strlen("+ ");
+	if (removed.nr)
+		*list_push(arena, &change->warnings) =
+			arena_printf(arena, "this removes or changes %zu denial%s:%s", removed.nr,
+				     removed.nr == 1 ? "" : "s", shown_edits(arena, &removed));
+}
+
+/* ---- policy-drift ---------------------------------------------------------------------------- */
 
 static int report_drift(const struct dfw_context *context, struct arena *arena,
 			const struct policy_drift_arguments *arguments, struct policy_drift *result)

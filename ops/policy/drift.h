@@ -23,12 +23,14 @@ RECORD_DECLARE(policy_drift_arguments, POLICY_DRIFT_ARGUMENTS_FIELDS);
 RECORD_DECLARE(policy_drift, POLICY_DRIFT_FIELDS);
 OPERATION_DECLARE(policy_drift, policy_drift_arguments, policy_drift);
 
-/* Refuses a file that would undo drift, unless that is forced. Returns 0 or fail(). */
+/* Adds to change->undone the drift that a file would undo, unless that is forced. Returns 0 or
+ * fail(). */
 int drift_check_file(const struct dfw_context *context, struct arena *arena,
 		     struct policy_change *change);
-/* Refuses a rollback that would take a denial away which only the drift has. Undoing one's own
- * last change is what a rollback is for, and passes. Returns 0 or fail(). */
-int drift_check_rollback(const struct dfw_context *context, struct arena *arena,
-			 struct policy_change *change);
+/* Likewise for a rollback. Undoing one's own last change is what a rollback is for, and passes. */
+void drift_check_rollback(const struct dfw_context *context, struct arena *arena,
+			  struct policy_change *change);
+/* Adds a warning that names the denials which a file lacks. */
+void drift_name_removed_denials(struct arena *arena, struct policy_change *change);
 
 #endif

@@ -133,6 +133,19 @@ static bool skips_lockout_check(const struct policy_change *change)
 	return is_waived_by_name(change->options->force, CHECK_LOCKOUT);
 }
 
+/* An import keeps the order of its original. Its header has a checksum, and so is new only once. */
+static bool brings_new_import(struct arena *arena, const struct policy_change *change)
+{
+	list_for_each (file, &change->whole.files) {
+		const char *old = string_or(bundle_text(texts_before(change), file->name), "");
+
+		for (const char *line = file->text; (line = strstr(line, IMPORT_HEADER)); line++)
+			if (!strstr(old, arena_copy(arena, line, strcspn(line, "\n"))))
+				return true;
+	}
+	return false;
+}
+
 /* Completes the request that makes a daemon write the change. */
 static void finish_update(const struct dfw_context *context, struct arena *arena,
 			  struct policy_change *change)
@@ -148,7 +161,8 @@ static void finish_update(const struct dfw_context *context, struct arena *arena
 	update->confirm = options->confirm_s;
 	update->allow_lockout = skips_lockout_check(change);
 	update->allow_lost_denial = is_waived_by_name(options->force, CHECK_LOST_DENIAL);
-	update->allow_void_denial = is_waived_by_name(options->force, CHECK_VOID_DENIAL);
+	update->allow_void_denial = is_waived_by_name(options->force, CHECK_VOID_DENIAL) ||
+				    brings_new_import(arena, change);
 	update->skips_newer = is_waived_by_name(change->force, CHECK_NEWER_POLICY);
 	/* Only new files and editors' changes undergo these checks. */
 	if (!context->view && !checks_of(change).new_files)
@@ -214,19 +228,42 @@ static void audit_waivers(const struct dfw_context *context, const struct policy
 	audit_submit(context->instance, &audited.entry);
 }
 
+/* Adds to a refused update what its author has said to excuse the finding, and returns whether
+ * there is any. That is not sent at first, since a writer of release 0.9 refuses these members. */
+static bool add_excuse(const struct policy_change *change, int r, struct policy_update *update)
+{
+	const enum error_code code = r < 0 ? failure_error(r).code : ERROR_INVALID;
+
+	if (code != ERROR_LOST_DENIAL && code != ERROR_VOID_DENIAL)
+		return false;
+	update->is_placed = change->is_placed;
+	update->allow_undone_work = is_waived_by_name(change->options->force, CHECK_UNDONE_WORK);
+	return update->is_placed || update->allow_undone_work;
+}
+
+static int ask_to_write(const struct dfw_context *context, struct arena *arena,
+			const struct policy_update *update, struct policy_write_result *reply)
+{
+	const int r = operation_invoke(policy_publish, context, arena, update, reply);
+
+	/* Without a cluster, dfwd numbers the generation by itself. */
+	if (r == 0 && !reply->stale && !reply->written.generation)
+		return operation_invoke(policy_write, context, arena, update, reply);
+	return r;
+}
+
 /* Has the daemon write the change, and waits as the options say. */
 static int send_change(const struct dfw_context *context, struct arena *arena,
 		       const struct policy_change *change, struct written_policy *written)
 {
 	const struct write_options *options = change->options;
 	const uint64_t end_ns = monotonic_ns() + (uint64_t)options->confirm_s.value * 1000000000;
-	const struct policy_update *update = &change->update;
+	struct policy_update update = change->update;
 	struct policy_write_result reply;
-	int r = operation_invoke(policy_publish, context, arena, update, &reply);
+	int r = ask_to_write(context, arena, &update, &reply);
 
-	/* Without a cluster, dfwd numbers the generation by itself. */
-	if (r == 0 && !reply.stale && !reply.written.generation)
-		r = operation_invoke(policy_write, context, arena, update, &reply);
+	if (add_excuse(change, r, &update))
+		r = ask_to_write(context, arena, &update, &reply);
 	if (r < 0)
 		return r;
 	if (reply.stale)
@@ -242,7 +279,7 @@ static int send_change(const struct dfw_context *context, struct arena *arena,
 		if (r < 0)
 			return r;
 	}
-	if (options->wait_ms.set && update->confirm.set && written->rollout.hosts.nr &&
+	if (options->wait_ms.set && update.confirm.set && written->rollout.hosts.nr &&
 	    written->changed.value)
 		preflight_confirm(context, end_ns, written);
 	/* The policy is written, so a missing summary is no failure. */
@@ -363,6 +400,8 @@ static int check_texts(const struct dfw_context *context, struct arena *arena,
 		r = check_base_confirmed(arena, change);
 	if (r == 0 && change_is_of_file(kind_of_change(change)))
 		r = drift_check_file(context, arena, change);
+	if (change->undone)
+		return r;
 	/* An editor's parts have been admitted already. */
 	if (r == 0 && checks.parts && !context->view) {
 		r = policy_change_check_tenants(arena, change);
@@ -410,9 +449,35 @@ static int try_update(const struct dfw_context *context, struct arena *arena,
 	if (change->needs_initial)
 		update.confirm = (struct optional_i64){};
 	r = ask_to_try(context, arena, &update, is_dry_run, &reply);
+	if (add_excuse(change, r, &update))
+		r = ask_to_try(context, arena, &update, is_dry_run, &reply);
 	if (r == 0 && reply.stale)
 		return policy_change_refuse_stale(NULL, reply.written.generation);
 	return r;
+}
+
+/* Refuses a change that would undo others. The refusal has dfwd's findings too, so that --force
+ * waives nothing unseen. */
+static int refuse_undoing(const struct dfw_context *context, struct arena *arena,
+			  struct policy_change *change)
+{
+	const char *more = "nothing was changed", *for_tenant = more;
+	struct coded_error error = {};
+	struct policy_write_result reply;
+	int r;
+
+	finish_update(context, arena, change);
+	change->update.allow_lockout = true;
+	r = ask_to_try(context, arena, &change->update, true, &reply);
+	if (r < 0)
+		error = failure_error(r);
+	if (error.code == ERROR_LOST_DENIAL || error.code == ERROR_VOID_DENIAL) {
+		more = arena_strdup(arena, failure_text(r));
+		for_tenant = arena_strdup(arena, string_or(error.about.detail, for_tenant));
+	}
+	return with_code(CODED(LOST_DENIAL,
+			       .detail = arena_printf(arena, "%s%s", change->undone, for_tenant)),
+			 fail(-EINVAL, "%s%s", change->undone, more));
 }
 
 int policy_change_check(const struct dfw_context *context, struct arena *arena,
@@ -431,6 +496,8 @@ int policy_change_check(const struct dfw_context *context, struct arena *arena,
 	if (!context->view && !change->is_blind)
 		delegation_add_parts(context->instance, arena, NULL, change);
 	r = check_texts(context, arena, change);
+	if (change->undone)
+		return refuse_undoing(context, arena, change);
 	if (r < 0)
 		return r;
 	r = prepare_update(context, arena, change);
@@ -466,6 +533,8 @@ int policy_change_write(const struct dfw_context *context, struct arena *arena,
 
 	if (r < 0)
 		return r;
+	if (change_is_of_file(kind_of_change(change)))
+		drift_name_removed_denials(arena, change);
 	if (change->options->dry_run)
 		r = dry_run(context, arena, change, result);
 	else
@@ -599,7 +668,7 @@ static int refuse_lagging(uint32_t generation)
 			 fail(-ESTALE,
 			      "this host lacks generation %u, whose edits the file might undo; "
 			      "nothing was changed; apply it on another host, or give "
-			      "--force=lost-denial",
+			      "--force=undone-work",
 			      generation));
 }
 
@@ -631,6 +700,7 @@ static int apply_edited(const struct dfw_context *context, struct arena *arena,
 	const struct optional_i64 base = arguments->options.base.generation;
 	struct write_options options = arguments->options;
 	struct policy_change change = {.options = &options,
+				       .is_placed = arguments->is_placed,
 				       .update.author.cause = change_cause_of(arena, kind, NULL)};
 	struct policy_bundle texts = arguments->bundle;
 	int r;
@@ -828,7 +898,7 @@ static int plan_rollback(const struct dfw_context *context, struct arena *arena,
 	if (r == 0)
 		r = check_restored(context, arena, change);
 	if (r == 0 && !states_base(change->options))
-		r = drift_check_rollback(context, arena, change);
+		drift_check_rollback(context, arena, change);
 	return r;
 }
 

@@ -16,6 +16,9 @@
 #include "ops/policy/policy_change.h"
 #include "ops/policy/policy_records.h"
 
+/* Begins the comment that `policy import` puts before its rules. */
+#define IMPORT_HEADER "# Imported from "
+
 /* The second stage. Returns 0 or fail(). */
 int policy_change_check(const struct dfw_context *context, struct arena *arena,
 			struct policy_change *change);

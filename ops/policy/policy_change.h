@@ -18,6 +18,8 @@ struct policy_change {
 	/* The request so far. Its parts are the caller's own, and any others that have changed. */
 	struct policy_update update;
 	const char *conflict;	      /* why the operator's text cannot change a delegated tier */
+	const char *undone;	      /* lines about other changes that it would undo, or NULL */
+	bool is_placed;		      /* its author has said where its rule is to stand */
 	bool is_blind;		      /* the active generation cannot be read */
 	struct dated_policy restored; /* the target of a rollback */
 	struct string_list warnings;

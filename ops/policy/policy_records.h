@@ -94,17 +94,17 @@ RECORD_DECLARE(host_generation, HOST_GENERATION_FIELDS);
 	  "in a cluster: this host; after a wait, every active host", .omit_empty = true)
 RECORD_DECLARE(policy_rollout, POLICY_ROLLOUT_FIELDS);
 
-#define WRITTEN_POLICY_FIELDS(F)                                                                  \
-	F(u32, generation, TENANT, "the new generation", .omit_empty = true)                      \
-	F(optional_boolean, changed, TENANT,                                                      \
-	  "false: this policy is active already, as that generation", .omit_empty = true)         \
-	F(policy_rollout, rollout, TENANT, "", .embedded = true)                                  \
-	F(policy_summary, summary, VIEWER, "", .embedded = true)                                  \
-	F(optional_apply_times, took_us, TENANT,                                                  \
-	  "outside a cluster: times that dfwd needed, in microseconds", .omit_empty = true)       \
-	F(string_list, warnings, TENANT, "what was written, but has no effect; missing: nothing", \
-	  .omit_empty = true)                                                                     \
-	F(host_blocker_list, blockers, TENANT,                                                    \
+#define WRITTEN_POLICY_FIELDS(F)                                                                   \
+	F(u32, generation, TENANT, "the new generation", .omit_empty = true)                       \
+	F(optional_boolean, changed, TENANT,                                                       \
+	  "false: this policy is active already, as that generation", .omit_empty = true)          \
+	F(policy_rollout, rollout, TENANT, "", .embedded = true)                                   \
+	F(policy_summary, summary, VIEWER, "", .embedded = true)                                   \
+	F(optional_apply_times, took_us, TENANT,                                                   \
+	  "outside a cluster: times that dfwd needed, in microseconds", .omit_empty = true)        \
+	F(string_list, warnings, TENANT, "what has no effect, and removed denials; missing: none", \
+	  .omit_empty = true)                                                                      \
+	F(host_blocker_list, blockers, TENANT,                                                     \
 	  "hosts that were found unable to follow; missing: none", .omit_empty = true)
 RECORD_DECLARE(written_policy, WRITTEN_POLICY_FIELDS);
 
@@ -122,10 +122,12 @@ RECORD_DECLARE(policy_apply_arguments, POLICY_APPLY_ARGUMENTS_FIELDS);
 	  "after a dry run of the operation: as from policy-diff", .omit_empty = true)
 RECORD_DECLARE(policy_apply_result, POLICY_APPLY_RESULT_FIELDS);
 
-#define POLICY_EDIT_ARGUMENTS_FIELDS(F)                         \
-	F(policy_bundle, bundle, TENANT, "", .embedded = true)  \
-	F(write_options, options, TENANT, "", .embedded = true) \
-	F(boolean, is_file, TENANT, "the texts come from a file, as for policy-apply")
+#define POLICY_EDIT_ARGUMENTS_FIELDS(F)                                                  \
+	F(policy_bundle, bundle, TENANT, "", .embedded = true)                           \
+	F(write_options, options, TENANT, "", .embedded = true)                          \
+	F(boolean, is_file, TENANT, "the texts come from a file, as for policy-apply")   \
+	F(boolean, is_placed, TENANT, "the author has stated where the new rules stand", \
+	  .omit_empty = true)
 RECORD_DECLARE(policy_edit_arguments, POLICY_EDIT_ARGUMENTS_FIELDS);
 
 #define POLICY_CONFIRM_ARGUMENTS_FIELDS(F)                            \

@@ -90,6 +90,7 @@ static int try_change(const struct dfw_context *context, struct arena *arena,
 {
 	struct policy_change change = {.options = request->options,
 				       .update.author.cause.kind = request->kind};
+	const struct draft_position *position = &request->edit.position;
 	struct policy_apply_result applied = {};
 	struct policy_bundle texts = {};
 	const char *rule;
@@ -102,6 +103,7 @@ static int try_change(const struct dfw_context *context, struct arena *arena,
 	if (r < 0)
 		return r;
 	rule = result->edited.rule;
+	change.is_placed = position->before || position->after || position->first;
 	/* If the tier gets a part meanwhile, the rule belongs there. */
 	policy_change_expect(arena, &change, tier_of_rule(arena, rule));
 	change.update.author.cause = change_cause_of(arena, request->kind, rule);

@@ -406,6 +406,33 @@ static void build_remote(struct boxes *boxes)
 	build_box_dimension(boxes, &boxes->regions->every_address, DFW_DIM_REMOTE, &boxes->remote);
 }
 
+struct meeting box_columns_meet(const struct box_dimension *dimension, const struct box_column *a,
+				const struct box_column *b)
+{
+	uint32_t i = 0, j = 0, both = 0, only_a, only_b, neither;
+
+	while (i < a->nr && j < b->nr) {
+		uint32_t row = a->rows[i], other = b->rows[j];
+
+		if (row == other)
+			both++;
+		if (row <= other)
+			i++;
+		if (other <= row)
+			j++;
+	}
+	only_a = a->nr - both;
+	only_b = b->nr - both;
+	neither = dimension->nr_rows - both - only_a - only_b;
+	if (a->inverted && b->inverted)
+		return (struct meeting){neither, only_b, only_a};
+	if (a->inverted)
+		return (struct meeting){only_b, neither, both};
+	if (b->inverted)
+		return (struct meeting){only_a, both, neither};
+	return (struct meeting){both, only_a, only_b};
+}
+
 /* ---- Active rules ---------------------------------------------------------------------------- */
 
 struct box_shade {

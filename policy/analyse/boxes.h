@@ -171,6 +171,18 @@ static inline bool box_accepts(const struct box_dimension *dimension, uint32_t r
 	return dimension->accepts[row * dimension->accept_words + column / 64] >> (column % 64) & 1;
 }
 
+/* How the values that two rules match in one dimension overlap. */
+struct meeting {
+	bool meet;
+	bool first_more;
+	bool second_more;
+};
+
+/* Compares the rows that two rules accept: whether they overlap, and whether each has rows that the
+ * other lacks. */
+struct meeting box_columns_meet(const struct box_dimension *dimension, const struct box_column *a,
+				const struct box_column *b);
+
 /* The rules that can still match at this point of a search, in order. The list is also the key of
  * the search's cache. */
 struct box_list {

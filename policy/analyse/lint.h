@@ -39,6 +39,9 @@ enum lint_kind {
 /* "never", "shadowed", ... */
 extern const char *const lint_kind_names[LINT_KINDS];
 
+/* Whether the rule's comment accepts findings of this kind, by "nolint:KIND". */
+bool lint_rule_accepts(const struct rule *rule, enum lint_kind kind);
+
 struct lint_finding {
 	enum lint_kind kind;
 	const struct place *place;

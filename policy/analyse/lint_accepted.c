@@ -57,22 +57,29 @@ static void accept_for_rule(struct linter *linter, enum lint_kind kind, const st
 	accept_empty_groups(linter, &rule->applied_to);
 }
 
-static void read_comment(struct linter *linter, const struct rule *rule)
+bool lint_rule_accepts(const struct rule *rule, enum lint_kind kind)
 {
 	const char *at = strstr(string_or(rule->comment, ""), NOLINT);
 
 	if (!at)
-		return;
+		return false;
 	at += strlen(NOLINT);
 	do {
 		const size_t length = strspn(at, KIND_LETTERS);
 
-		for (enum lint_kind kind = 0; kind < LINT_KINDS; kind++)
-			if (strlen(lint_kind_names[kind]) == length &&
-			    strncmp(lint_kind_names[kind], at, length) == 0)
-				accept_for_rule(linter, kind, rule);
+		if (strlen(lint_kind_names[kind]) == length &&
+		    strncmp(lint_kind_names[kind], at, length) == 0)
+			return true;
 		at += length;
 	} while (*at++ == ',');
+	return false;
+}
+
+static void read_comment(struct linter *linter, const struct rule *rule)
+{
+	for (enum lint_kind kind = 0; rule->comment && kind < LINT_KINDS; kind++)
+		if (lint_rule_accepts(rule, kind))
+			accept_for_rule(linter, kind, rule);
 }
 
 /* ---- Standing denials ------------------------------------------------------------------------ */

@@ -26,13 +26,6 @@ struct users {
 
 /* ---- Searches -------------------------------------------------------------------------------- */
 
-/* How the values that two rules match in one dimension overlap. */
-struct meeting {
-	bool meet;
-	bool first_more;
-	bool second_more;
-};
-
 #define MAX_MEETINGS 65536
 
 struct known_meeting {
@@ -126,35 +119,6 @@ static bool same_effect(const struct boxes *boxes, uint32_t first, uint32_t seco
 	       !b->max_flows && !a->new_flows && !b->new_flows;
 }
 
-/* Compares the rows that two rules accept: whether they overlap, and whether each has rows that the
- * other lacks. */
-static struct meeting meet_columns(const struct box_dimension *dimension,
-				   const struct box_column *a, const struct box_column *b)
-{
-	uint32_t i = 0, j = 0, both = 0, only_a, only_b, neither;
-
-	while (i < a->nr && j < b->nr) {
-		uint32_t row = a->rows[i], other = b->rows[j];
-
-		if (row == other)
-			both++;
-		if (row <= other)
-			i++;
-		if (other <= row)
-			j++;
-	}
-	only_a = a->nr - both;
-	only_b = b->nr - both;
-	neither = dimension->nr_rows - both - only_a - only_b;
-	if (a->inverted && b->inverted)
-		return (struct meeting){neither, only_b, only_a};
-	if (a->inverted)
-		return (struct meeting){only_b, neither, both};
-	if (b->inverted)
-		return (struct meeting){only_a, both, neither};
-	return (struct meeting){both, only_a, only_b};
-}
-
 static struct meeting meet(struct seeker *seeker, const struct box_dimension *dimension,
 			   uint32_t first, uint32_t second)
 {
@@ -171,7 +135,7 @@ static struct meeting meet(struct seeker *seeker, const struct box_dimension *di
 		return known->meeting;
 	seeker_spend(seeker, (a->nr + b->nr) / 4);
 	*known = (struct known_meeting){
-		{columns[0], columns[1]}, dimension, meet_columns(dimension, a, b)};
+		{columns[0], columns[1]}, dimension, box_columns_meet(dimension, a, b)};
 	return known->meeting;
 }
 

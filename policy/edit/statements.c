@@ -2,13 +2,18 @@
 /* Finds the edits of a policy that a third version would undo, as a three-way merge does. */
 #include "policy/edit/statements.h"
 #include "common/base/util.h"
+#include "policy/edit/covering.h"
 #include "policy/language/text_write.h"
+
+constexpr size_t MOST_COMPARISONS = 100'000; /* of rules; later edits count as undone */
 
 struct statement {
 	const char *key; /* equal statements have equal keys */
 	const char *text;
-	const struct rule *rule; /* NULL: it is no rule */
-	size_t order;		 /* among the rules and the tiers, from 1; 0 for the others */
+	const struct rule *rule;   /* NULL: it is no rule */
+	const struct group *group; /* for a member of a group, with `member` */
+	const struct operand *member;
+	size_t order; /* among the rules and the tiers, from 1; 0 for the others */
 };
 
 struct statements {
@@ -39,10 +44,15 @@ static bool is_of_ignored_tier(const struct statements *all, const struct policy
 static void add_group(struct statements *all, const struct group *group)
 {
 	add_statement(all, arena_printf(all->arena, "group %s", group->name));
-	for (size_t i = 0; i < group->members.nr + group->exceptions.nr; i++)
-		add_statement(
-			all, arena_printf(all->arena, "group %s { %s }", group->name,
-					  model_operand_text(all->arena, group_operand(group, i))));
+	for (size_t i = 0; i < group->members.nr + group->exceptions.nr; i++) {
+		const struct operand *member = group_operand(group, i);
+		struct statement *statement =
+			add_statement(all, arena_printf(all->arena, "group %s { %s }", group->name,
+							model_operand_text(all->arena, member)));
+
+		statement->group = group;
+		statement->member = member;
+	}
 }
 
 static void add_service(struct statements *all, const struct service *service)
@@ -162,6 +172,53 @@ static bool is_plain_tier(const struct statement *statement)
 	return statement->order && !statement->rule && !strstr(statement->key, " applied-to ");
 }
 
+/* The statements that only the next version has. */
+struct novelties {
+	const struct policy *policy;
+	LIST_OF(const struct statement *) list;
+	size_t nr_compared;
+};
+
+/* Whether the rule stands in a tier after the one with this name. */
+static bool is_in_later_tier(const struct policy *policy, const struct rule *rule, const char *name)
+{
+	const struct tier *tier = hash_table_find_name(&policy->tiers_by_name, name);
+
+	return tier && tier->index < rule->tier->index;
+}
+
+static bool says_no_less(const struct novelties *novelties, const struct statement *wide,
+			 const struct statement *narrow)
+{
+	_cleanup_arena_ struct arena scratch = {};
+
+	if (wide->member && narrow->member)
+		return streq(wide->group->name, narrow->group->name) &&
+		       covering_has_operand(&scratch,
+					    &(struct operand_list){
+						    LIST_ITEMS((struct operand *)wide->member, 1)},
+					    narrow->member);
+	if (!wide->rule || !narrow->rule)
+		return false;
+	/* The tiers between may take a denial's packets, and that would count as meant. */
+	if (rule_denies(narrow->rule) &&
+	    is_in_later_tier(novelties->policy, wide->rule, narrow->rule->tier->name))
+		return false;
+	return covering_has_rule(&scratch, wide->rule, narrow->rule);
+}
+
+/* Whether the next version has taken an added statement over, in other words or as part of more. */
+static bool is_taken_over(struct novelties *novelties, const struct statement *added)
+{
+	list_for_each (statement, &novelties->list) {
+		if (++novelties->nr_compared > MOST_COMPARISONS)
+			return false;
+		if (says_no_less(novelties, *statement, added))
+			return true;
+	}
+	return false;
+}
+
 struct policy_edits statements_undone(struct arena *arena, const struct policy *base,
 				      const struct policy *edited, const struct policy *next,
 				      const struct hash_table *ignored_tiers)
@@ -170,17 +227,25 @@ struct policy_edits statements_undone(struct arena *arena, const struct policy *
 	const struct statements of_edited = list_statements(arena, edited, ignored_tiers);
 	const struct statements of_next =
 		next == base ? of_base : list_statements(arena, next, ignored_tiers);
+	struct novelties novelties = {.policy = next};
 	struct policy_edits undone = {};
 
+	list_for_each (at, &of_next.list)
+		if (!find_equal(&of_base, *at) && !find_equal(&of_edited, *at))
+			*list_push(arena, &novelties.list) = *at;
 	list_for_each (at, &of_base.list)
 		if (!find_equal(&of_edited, *at) && find_equal(&of_next, *at) &&
 		    !is_plain_tier(*at))
-			list_push(arena, &undone)->line = arena_printf(arena, "- %s", (*at)->text);
+			*list_push(arena, &undone) =
+				(struct policy_edit){arena_printf(arena, "- %s", (*at)->text),
+						     .removed_rule = (*at)->rule};
 	list_for_each (at, &of_edited.list)
 		if (!find_equal(&of_base, *at) && !find_equal(&of_next, *at) &&
-		    !is_plain_tier(*at) && !has_ended(edited, (*at)->rule))
-			*list_push(arena, &undone) = (struct policy_edit){
-				arena_printf(arena, "+ %s", (*at)->text), (*at)->rule};
+		    !is_plain_tier(*at) && !has_ended(edited, (*at)->rule) &&
+		    !is_taken_over(&novelties, *at))
+			*list_push(arena, &undone) =
+				(struct policy_edit){arena_printf(arena, "+ %s", (*at)->text),
+						     .added_rule = (*at)->rule};
 	add_undone_moves(&of_base, &of_edited, &of_next, &undone);
 	return undone;
 }

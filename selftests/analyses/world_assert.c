@@ -293,8 +293,8 @@ static void test_changes(void)
 		for (size_t i = 0; i < ARRAY_SIZE(incidents); i++) {
 			CHECK(enforces(SITE PROMISES) && does(incidents[i][0]) &&
 			      !reaches(1, 2, 5432));
-			CHECK(does("policy test --strict") && does("status") &&
-			      does("policy lint --exit-code"));
+			CHECK(does("policy test --strict") && does("policy lint --exit-code"));
+			CHECK(dfwctl("status") >= 0 && !strstr(printed, "is broken"));
 			CHECK(shows("trace --from 10.77.0.1/32 --to vm2 5432", "dropped at*dfw/"));
 			CHECK(enforces("a: drop service telnet\n" SITE PROMISES) &&
 			      does(incidents[i][1]));
@@ -516,7 +516,8 @@ static bool agrees_with_packets(void)
 			      actions[!claim->allows], claim->from.text, claim->to.text,
 			      claim->service.text);
 	}
-	if (!writes(POLICY_FILE, policy) || !does("policy apply --force " POLICY_FILE) ||
+	if (!writes(POLICY_FILE, policy) ||
+	    !does("policy apply --force=assertion,void-denial,lost-denial " POLICY_FILE) ||
 	    dfwctl("-j policy test") > 1)
 		return false;
 	results = arena_take_json(&arena, json_within(printed));

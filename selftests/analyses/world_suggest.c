@@ -134,7 +134,7 @@ static bool applies_random_policy(void)
 		defaults_first ? "# no newline" : defaults);
 	fclose(main_file);
 	fclose(included);
-	if (!does("policy apply " POLICY_FILE))
+	if (!does("policy apply " ANYWAY " " POLICY_FILE))
 		return false;
 	if (below(8) == 0 && does("-j policy show") && !strstr(printed, "platform") &&
 	    !enforces(printed))

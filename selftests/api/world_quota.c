@@ -41,8 +41,11 @@ static const char *tier_text(const char *tier, const char *rules)
 static bool editor_applies(const char *tier, const char *groups, const char *rules)
 {
 	json_t *view = json_sprintf("%s\n%s", groups, tier_text(tier, rules));
+	json_t *arguments = json_bundle("p.dfw", view);
 
-	return editor_calls(tier, "policy-apply", json_bundle("p.dfw", view));
+	/* The denials that fill a share stand after an allowance. */
+	json_object_set_new(arguments, "force", json_pack("[s]", "void-denial"));
+	return editor_calls(tier, "policy-apply", arguments);
 }
 
 static bool acme_exceeds(const char *limit)

@@ -752,8 +752,8 @@ static void test_editor_writes(void)
 	TEST("an editor's dry run describes no time by another tenant's schedule")
 	{
 		CHECK(calls(tokens[OPERATOR], "rule-add",
-			    "{'rule':'t: drop schedule \\'sat-sun\\'','tier':'acme-globex'}") ==
-		      DFW_DONE);
+			    "{'rule':'t: drop schedule \\'sat-sun\\'','tier':'acme-globex',"
+			    "'force':['void-denial']}") == DFW_DONE);
 		CHECK(edits_view("policy-diff", "tcp 22", "tcp 22 schedule \"mon-fri\"") == 0);
 		CHECK(or_show(strstr(printed, "outside mon-fri") && !strstr(printed, "sat-sun"),
 			      "diff"));

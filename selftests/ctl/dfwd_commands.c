@@ -275,18 +275,19 @@ static void test_unknown_answers(void)
 	TEST("the dry run says that a flow may end if the DSCP of its answers decides")
 	{
 		CHECK(writes(OTHER, ANSWERS("low: allow out dscp 0-9 stateless\n")));
-		CHECK(shows("-j policy apply --dry-run " OTHER,
+		CHECK(shows("-j policy apply --dry-run " ANYWAY " " OTHER,
 			    "{'flows':[{'dport':80,'after':{'uncertain':true}}]}"));
-		CHECK(shows("policy apply --dry-run " OTHER, "1 active flow may end"));
+		CHECK(shows("policy apply --dry-run " ANYWAY " " OTHER, "1 active flow may end"));
 	}
 	TEST("...and is certain if every DSCP has the same result")
 	{
 		CHECK(writes(OTHER, ANSWERS("low: allow out dscp 0-9 stateless\n"
 					    "high: allow out dscp 10-63 stateless\n")));
-		CHECK(shows("policy apply --dry-run " OTHER, "no active flow would end"));
+		CHECK(shows("policy apply --dry-run " ANYWAY " " OTHER,
+			    "no active flow would end"));
 		CHECK(writes(OTHER,
 			     ANSWERS("low: reject out service tcp from-port 80 dscp 0-9\n")));
-		CHECK(shows("policy apply --dry-run " OTHER, "1 active flow would end"));
+		CHECK(shows("policy apply --dry-run " ANYWAY " " OTHER, "1 active flow would end"));
 	}
 }
 

@@ -549,7 +549,8 @@ static void test_membership(void)
 		on(0);
 		CHECK(say(ctl_to(invitation, host_text("cluster invite h3"))));
 		on(2);
-		CHECK(say(ctl("cluster join %s --address %s", invitation, address(2))));
+		CHECK(say(ctl("cluster join %s --address %s --force=lost-denial", invitation,
+			      address(2))));
 		CHECK(soon_ends_with("status", 1, "lockout*keeps its former rules"));
 		CHECK(dfwd_restarts());
 		poll(NULL, 0, 130000);

@@ -153,7 +153,7 @@ static void test_names(void)
 		CHECK(shows("machine show fine", "owner=bob") &&
 		      fails("machine show good", 2, "no machine"));
 		CHECK(writes(ROWS, text(SHEET "%s", sheet_row("sly", 1, 41, "nas"))));
-		CHECK(fails(IMPORT, 2, "machine bad: rule named/bad") && !reaches(41, 1, 84));
+		CHECK(fails(IMPORT, 2, "machine/bad*rule named/bad") && !reaches(41, 1, 84));
 	}
 	CHECK(enforces(RULES));
 	delete_machines();

@@ -141,7 +141,8 @@ static void test_limit(void)
 		CHECK(does("status") && handshake(&visit));
 		revive_heavy(125);
 		CHECK(fails("status", 1, LAGS "*" LIMIT));
-		CHECK(fails("group add vendors 10.77.0.33", 1, LIMIT));
+		CHECK(fails("group add vendors 10.77.0.33", 2, "could not finish"));
+		CHECK(fails("group add vendors 10.77.0.33 --force=lost-denial", 1, LIMIT));
 	}
 	TEST("blocks and quarantines work then, also for established flows and across a restart")
 	{

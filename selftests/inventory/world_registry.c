@@ -509,9 +509,9 @@ static void test_restarts(void)
 	}
 	TEST("forgetting that host, also by an invitation, names the denial and refuses")
 	{
-		CHECK(fails("cluster forget h2", 2, "vport vm2: rule *--force=lost-denial"));
-		CHECK(fails("cluster forget h2 --force", 2, "vport vm2: rule"));
-		CHECK(fails("cluster invite h2", 2, "vport vm2: rule") && stays(is_ambiguous));
+		CHECK(fails("cluster forget h2", 2, "vm2*no-guest*--force=lost-denial"));
+		CHECK(fails("cluster forget h2 --force", 2, "vm2*no-guest"));
+		CHECK(fails("cluster invite h2", 2, "vm2*no-guest") && stays(is_ambiguous));
 		CHECK(does("cluster forget h2 --force=lost-denial") && soon(is_stranger));
 		syncd(2, true);
 	}

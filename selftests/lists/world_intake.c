@@ -150,7 +150,7 @@ static void test_conflicts(void)
 		begin_load(1, "block --replace", 2, "");
 		CHECK(does_at_first("block 10.77.0.55") && is_blocked_on_both(55) && is_loading());
 		on(0);
-		block = spawn_words("dfwctl", "group add dfw-blocked@dfw-file 10.77.0.52",
+		block = spawn_words("dfwctl", "group add dfw-blocked@dfw-file-list 10.77.0.52",
 				    PRINTED_FILE);
 		poll(NULL, 0, 1500);
 		CHECK(waitpid(block, &(int){0}, WNOHANG) == 0 && ends_load());

@@ -311,7 +311,7 @@ static void test_list(void)
 	{
 		CHECK(enforces("r: allow in service tcp 80\n"));
 		/* This ends the single entries of the random steps. */
-		CHECK(does("block --replace 10.77.0.20 --force=lost-denial"));
+		CHECK(does("block --list list --replace 10.77.0.20 --force=lost-denial"));
 		CHECK(blocks_ballast(1000, "10.77.0.20\n", "{'members':1001}") && dfwd_restarts());
 		CHECK(does("block 10.77.0.21 --for 2s"));
 		id = list_id();
@@ -390,16 +390,18 @@ static void test_list(void)
 					  "group g { }\nr: allow in from g service tcp 80\n"));
 		CHECK(does("policy apply --force=lost-denial " POLICY_FILE));
 		CHECK(does("group del g 10.77.0.23 10.77.0.24"));
-		CHECK(does("block --replace 10.77.0.20/30") && list_id() && !reaches(21, 1, 80));
+		CHECK(does("block --list list --replace 10.77.0.20/30") && list_id() &&
+		      !reaches(21, 1, 80));
 		CHECK(does("unblock 10.77.0.20/30"));
 		poll(NULL, 0, 2000);
-		CHECK(!list_id() && does("block --replace 10.77.0.20/30") && !reaches(21, 1, 80));
+		CHECK(!list_id() && does("block --list list --replace 10.77.0.20/30") &&
+		      !reaches(21, 1, 80));
 	}
 	TEST("a list of prefixes is replaced by one switch of the root")
 	{
 		const uint32_t root = list_root();
 
-		CHECK(does("block --replace 10.77.0.32/30 fd77::30/126"));
+		CHECK(does("block --list list --replace 10.77.0.32/30 fd77::30/126"));
 		/* The list is one leaf, so each change appends one node. */
 		CHECK_EQ(list_root(), root + 1);
 	}
@@ -435,24 +437,26 @@ static void test_untidy_input(void)
 	}
 	TEST("a list with the VM's own network is refused, and loads with --except")
 	{
-		CHECK(fails("block --replace 10.0.0.0/8", 2,
+		CHECK(fails("block --list list --replace 10.0.0.0/8", 2,
 			    "vport vm1 (10.77.0.1, by 10.0.0.0/8)"));
 		CHECK(shows("-j block 10.0.0.0/8 --dry-run --force",
 			    "{'covered':[{'vport':'vm1'}]}"));
-		CHECK(fails("block --replace 10.77.0.1 --except 10.0.0.0/8", 2,
+		CHECK(fails("block --list list --replace 10.77.0.1 --except 10.0.0.0/8", 2,
 			    "leaves no address"));
 		CHECK(!reaches(47, 1, 80) && reaches(48, 1, 80));
-		CHECK(does("block --replace 10.0.0.0/8 --except 10.77.0.1 --except 10.77.0.44/30 "
+		CHECK(does("block --list list --replace 10.0.0.0/8 --except 10.77.0.1 --except "
+			   "10.77.0.44/30 "
 			   "--force=lost-denial"));
 		CHECK(reaches(47, 1, 80) && !reaches(48, 1, 80));
 	}
 	TEST("a vport that comes under a block is reported, and does not stop the list's refresh")
 	{
-		CHECK(does("block --replace 10.77.0.2/31"));
+		CHECK(does("block --list list --replace 10.77.0.2/31"));
 		CHECK(does("status") && !strstr(printed, "is blocked"));
 		CHECK(adds_vport(2, "") &&
 		      fails("status", 1, "address-blocked: vm2*10.77.0.2 is blocked"));
-		CHECK(does("block --replace 10.77.0.2/31 10.77.0.47") && !reaches(47, 1, 80));
+		CHECK(does("block --list list --replace 10.77.0.2/31 10.77.0.47") &&
+		      !reaches(47, 1, 80));
 	}
 	TEST("a NUL or an open quote does not cut a file of vports or of rules short")
 	{
@@ -616,7 +620,8 @@ static void test_analyses(void)
 {
 	TEST("trace, diff, assertions and the report agree with a slow loop over a list's entries")
 	{
-		CHECK(does("block --replace 192.0.2.1") && does("vport set vm1 --tag app=z1"));
+		CHECK(does("block --list list --replace 192.0.2.1") &&
+		      does("vport set vm1 --tag app=z1"));
 		CHECK(does("vport set vm2 --tag app=z2 --network acme"));
 		CHECK(writes_zones(POLICY_FILE, FROM_G) && does("policy apply " POLICY_FILE));
 		CHECK(replaces_entries(1) && replaces_entries(2));
@@ -645,7 +650,8 @@ static void test_expiry(void)
 			fputs("10.77.0.80/29\n10.77.0.93\n10.77.0.96/30\n", file);
 			fclose(file);
 			CHECK(enforces("r: allow in service tcp 80\n"));
-			CHECK(does("block --replace 10.77.0.82/31 10.77.0.88/30 10.77.0.92/31"));
+			CHECK(does("block --list list --replace 10.77.0.82/31 10.77.0.88/30 "
+				   "10.77.0.92/31"));
 			CHECK(does("block --for 3s --file " LIST_FILE));
 			CHECK(!reaches(80, 1, 80) && !reaches(99, 1, 80));
 			poll(NULL, 0, 5000);

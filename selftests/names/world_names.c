@@ -124,12 +124,12 @@ static void test_resolvers(void)
 	}
 	TEST("a denial by name without a resolver is an error in the status of every host")
 	{
-		CHECK(applies_all(ASK_ANY "no: drop out to fqdn c.test\n"));
+		CHECK(applies_all("no: drop out to fqdn c.test\n" ASK_ANY));
 		for (int i = 0; i < HOSTS; i++) {
 			on(i);
 			CHECK(soon_ends_with("status", 1, "no-resolver*vm1"));
 		}
-		CHECK(applies_all(ASK_ANY TRUST "no: drop out to fqdn c.test\n"));
+		CHECK(applies_all("no: drop out to fqdn c.test\n" ASK_ANY TRUST));
 		CHECK(soon_shows("status", ""));
 	}
 	TEST("so is an allowance by name")

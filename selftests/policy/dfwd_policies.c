@@ -266,7 +266,8 @@ static void test_vports(void)
 	}
 	TEST("the addresses of `management` reach every vport, even if they are blocked")
 	{
-		CHECK(enforces("default in drop\n") && does("block 10.77.0.200"));
+		CHECK(enforces("default in drop\n") &&
+		      does("block 10.77.0.200 --force=void-denial"));
 		CHECK(reaches(200, 1, 22) && !reaches(201, 1, 22));
 	}
 	TEST("a tenant gets no rights by an address that equals one of `management`")

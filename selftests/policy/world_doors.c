@@ -5,10 +5,11 @@
 #include "selftests/cluster/bundles.h"
 #include "selftests/support/dfwd_ctl.h"
 
-#define text(...) arena_printf(&arena, __VA_ARGS__)
-#define LIST_FILE "/etc/dfw/list"
-#define APPLY	  "policy apply " POLICY_FILE
-#define FORCED	  " --force=lost-denial"
+#define text(...)  arena_printf(&arena, __VA_ARGS__)
+#define LIST_FILE  "/etc/dfw/list"
+#define APPLY	   "policy apply " POLICY_FILE
+#define FORCED	   " --force=lost-denial"
+#define OTHER_FILE "/etc/dfw/other.txt"
 
 #define SITE "group office { 10.9.0.0/16 }\nweb: allow in service tcp 443\ndefault out allow\n"
 
@@ -81,7 +82,7 @@ static void test_drift(void)
 		CHECK(enforces(SITE) && does("policy diff --exit-code") && reaches(20, 1, 443));
 		CHECK(does(text("rule add %s --first", incident)));
 		CHECK(refuses(SITE "# new\n", "+ default/incident: drop in from 10.77.0.20*"
-					      "policy show*--force=lost-denial"));
+					      "policy show*--force=undone-work"));
 		CHECK(fails(APPLY " --dry-run", 2, "incident") &&
 		      fails(APPLY " --force", 2, "incident"));
 		CHECK(does("policy stage " POLICY_FILE) && fails("stage promote", 2, "incident"));
@@ -106,6 +107,40 @@ static void test_drift(void)
 		CHECK(does(text("rule add %s --first", incident)) && does("policy show"));
 		CHECK(accepts(text("%s", printed)) && shows(APPLY, "unchanged"));
 		CHECK(does("policy diff --exit-code") && accepts(SITE));
+	}
+	TEST("so does a file with a comment on the edit, or with a wider rule or member")
+	{
+		CHECK(does("rule add allow 8080/tcp") &&
+		      does(text("rule add %s --first", incident)));
+		CHECK(refuses("d: drop in from 10.77.0.21\n" SITE
+			      "allow in service tcp 8080 comment \"t\"\n",
+			      "+ default/incident"));
+		CHECK(!strstr(printed, "8080"));
+		CHECK(accepts("d: drop in from 10.77.0.16/28\n" SITE
+			      "allow in service tcp 8080 comment \"t\"\n"));
+		CHECK(accepts(SITE) && has_words(printed, "removes*1 denial*default/d: drop"));
+		CHECK(edits_to(
+			"group office { 10.9.0.0/16, 10.8.0.1 }\nweb: allow in service tcp 443\n"
+			"default out allow\n"));
+		CHECK(accepts("group office { 10.8.0.0/15 }\nweb: allow in service tcp 443\n"
+			      "default out allow\n"));
+		CHECK(accepts(SITE) && !strstr(printed, "removes"));
+	}
+	TEST("one refusal has all findings, and the word for edits waives no denial")
+	{
+		const char *rules =
+			"d: drop in from g service ssh\na: allow in from g\ndefault allow\n";
+
+		CHECK(enforces(text("group g { 10.77.0.20, 10.77.0.21 }\n%s", rules)));
+		CHECK(does("rule add trial: allow in from 10.9.0.1"));
+		CHECK(refuses(
+			text("group g { 10.77.0.20 }\n%sv: drop in from 10.77.0.20 service http\n",
+			     rules),
+			"+ default/trial*undone-work*10.77.0.21*default/d*lost-denial*"
+			"default/v*void-denial"));
+		CHECK(fails(APPLY " --force=undone-work,void-denial", 2, "default/d") &&
+		      !reaches(21, 1, 22));
+		CHECK(enforces(SITE));
 	}
 	TEST("removals, members, moves and defaults are edits, too")
 	{
@@ -150,6 +185,18 @@ static void test_drift(void)
 		      !reaches(20, 1, 443));
 		CHECK(does(text("policy rollback %d" FORCED, file)) && reaches(20, 1, 443));
 	}
+	TEST("it does not revive an allowance, or end the denial of added members")
+	{
+		const int file = enforces(SITE "# 1\n") ? generation() : 0;
+
+		CHECK(accepts(SITE) && calls("bob", "rule-del", json_pack("{s:s}", "rule", "web")));
+		CHECK(fails(text("policy rollback %d", file), 2, "- default/web*undone-work"));
+		CHECK(!reaches(20, 1, 443) && enforces(SITE));
+		CHECK(accepts("group bad { }\nd: drop in from bad\n" SITE) &&
+		      does("group add bad 10.77.0.20"));
+		CHECK(fails("policy rollback", 2, "removed group bad") && !reaches(20, 1, 443));
+		CHECK(does("group del bad 10.77.0.20") && does("policy rollback"));
+	}
 	TEST("a tenant's file does not undo the operator's rule in its tier")
 	{
 		const char *view =
@@ -181,16 +228,29 @@ static void test_loaded_lists(const char *where)
 {
 	const char *replace = text("block %s --replace", where);
 
-	TEST(text("--replace %s replaces the first file, and spares all else", where))
+	TEST(text("--replace %s replaces the list of its file, and spares all else", where))
 	{
 		CHECK(enforces("default allow\n") && does(text("block %s 10.77.0.20", where)));
+		CHECK(writes(OTHER_FILE, "10.77.0.22\n"));
+		CHECK(shows(text("block %s --file " OTHER_FILE, where), "2 blocked in total"));
 		CHECK(loads(text("block %s", where), "10.77.0.21\n10.77.0.22\n",
-			    "3 blocked in total"));
-		CHECK(loads(text("block %s", where), "10.77.0.22\n", "4 blocked in total"));
+			    "4 blocked in total"));
 		CHECK(loads(replace, "10.77.0.23\n10.77.0.24/31\n",
 			    "2 added, 2 removed, 4 in total"));
 		CHECK(!reaches(20, 1, 80) && reaches(21, 1, 80) && !reaches(22, 1, 80));
-		CHECK(shows("block list", "10.77.0.23*file") && !strstr(printed, "dfw-file"));
+		CHECK(shows("block list", "10.77.0.23*file list") && !strstr(printed, "dfw-file"));
+		CHECK(shows("block list", "10.77.0.22*file other-txt"));
+	}
+	TEST("a list has the name that it is given, or that of its file without a date")
+	{
+		CHECK(writes("/etc/dfw/l-2027-01-08", "10.77.0.40\n") &&
+		      writes("/etc/dfw/l-2027-01-09", "10.77.0.41\n"));
+		CHECK(does(text("%s --file /etc/dfw/l-2027-01-08", replace)) &&
+		      !reaches(40, 1, 80));
+		CHECK(does(text("%s --file /etc/dfw/l-2027-01-09", replace)) && reaches(40, 1, 80));
+		CHECK(does(text("%s --list l- 10.77.0.42", replace)) && reaches(41, 1, 80));
+		CHECK(fails(text("%s --list a/b 10.77.0.42", replace), 2, "list: a name"));
+		CHECK(does(text("unblock %s 10.77.0.42", where)) && !reaches(23, 1, 80));
 	}
 	TEST("unblock removes an entry of either kind")
 	{
@@ -199,11 +259,13 @@ static void test_loaded_lists(const char *where)
 		CHECK(reaches(23, 1, 80) && reaches(20, 1, 80));
 		CHECK(fails(text("unblock %s 10.77.0.25", where), 2, "part of 10.77.0.24/31"));
 	}
-	TEST("a forced replacement removes the single entries, too")
+	TEST("a forced replacement removes the single entries, too, but no other list")
 	{
+		CHECK(does(text("block %s 10.77.0.27", where)));
 		CHECK(loads(text("%s" FORCED, replace), "10.77.0.26\n",
-			    "1 added, 2 removed, 1 in total"));
-		CHECK(reaches(22, 1, 80) && does(text("unblock %s 10.77.0.26", where)));
+			    "1 added, 2 removed, 2 in total"));
+		CHECK(reaches(27, 1, 80) && !reaches(22, 1, 80));
+		CHECK(does(text("unblock %s 10.77.0.22 10.77.0.26", where)));
 	}
 	TEST("the first list takes over its own earlier version")
 	{
@@ -231,6 +293,19 @@ static void test_allowed_lists(void)
 		CHECK(loads("group add old --replace", "10.77.0.25\n", "keeps 1 member"));
 		CHECK(reaches(22, 1, 80) && reaches(23, 1, 80) && !reaches(20, 1, 80));
 	}
+	TEST("the list of an allowance replaces its earlier version under another name")
+	{
+		CHECK(does("group add old --replace --list renamed 10.77.0.25 10.77.0.26"));
+		CHECK(does("group add old --replace --list renamed 10.77.0.26") &&
+		      reaches(26, 1, 80));
+		CHECK(!reaches(25, 1, 80));
+	}
+	TEST("a renamed group does not take its added members from an allowance unasked")
+	{
+		CHECK(refuses("group older { }\ngroup new { }\na: allow in from older, new\n",
+			      "removed group old: rule default/a*undone-work"));
+		CHECK(does(APPLY " --force=undone-work") && !reaches(26, 1, 80));
+	}
 }
 
 static void test_lost_denials(void)
@@ -240,10 +315,9 @@ static void test_lost_denials(void)
 		CHECK(enforces("group lab { tag env=test }\nd: drop in from lab\ndefault allow\n"));
 		CHECK(does("vport set vm2 --tag env=test") && !reaches(2, 1, 80));
 		CHECK(fails("vport set vm2 --tag env=dev", 2,
-			    "vport vm2: rule default/d*lost-denial"));
+			    "from vm2 (10.77.0.2) to vm1*rule default/d*lost-denial"));
 		CHECK(writes(LIST_FILE, "name,env\nvm2,dev\n"));
-		CHECK(fails("vm import " LIST_FILE, 2, "vm2: rule default/d") &&
-		      !reaches(2, 1, 80));
+		CHECK(fails("vm import " LIST_FILE, 2, "vm2*rule default/d") && !reaches(2, 1, 80));
 		CHECK(does("vport set vm2 --tag env=test,owner=ann"));
 		CHECK(does("vport set vm2 --tag env=dev" FORCED) && reaches(2, 1, 80));
 	}
@@ -252,35 +326,33 @@ static void test_lost_denials(void)
 		static const char *const rules[] = {
 			"tier t applied-to tag env=dev { d: drop in service ssh }",
 			"d: drop in from 10.77.0.0/24, not tag env=prod",
-			"d: allow in from any-vport, not tag env=dev",
 			"d: drop from any-vport to any-vport different env",
 		};
 
+		CHECK(does("vport set vm1 --tag env=prod"));
 		for (size_t i = 0; i < ARRAY_SIZE(rules); i++) {
-			CHECK(enforces(text("%s\ndefault out allow\n", rules[i])));
-			CHECK(fails("vport set vm2 --tag env=prod", 2, "vport vm2: rule */d"));
+			CHECK(enforces(text("%s\ndefault allow\n", rules[i])));
+			CHECK(fails("vport set vm2 --tag env=prod", 2, "vm2*rule */d"));
 			CHECK(does(text("vport set vm2 --tag env=dev,owner=o%zu", i)));
 		}
 	}
-	TEST("it may get the tags that `only` asks for, but not lose one that `only` rules out")
+	TEST("it may if another denial, or the vport at the other end, stops the same packets")
 	{
-		const char *rules = "group g { vport \"vm*\", only tag %s }\n"
-				    "a: allow in from g\ndefault out allow\n";
-
-		CHECK(enforces(text(rules, "not env=dev")));
-		CHECK(fails("vport set vm2 --tag env=prod", 2, "vport vm2: rule default/a"));
-		CHECK(enforces(text(rules, "env=prod and not role")) && !reaches(2, 1, 80));
-		CHECK(does("vport set vm2 --tag env=prod") && reaches(2, 1, 80));
-		CHECK(does("vport set vm2 --tag env=dev"));
+		CHECK(enforces("a: drop from tag env=dev to tag env=prod\n"
+			       "b: drop from tag env=test to tag env=prod\ndefault allow\n"));
+		CHECK(does("vport set vm2 --tag env=test") &&
+		      fails("vport set vm2 --tag env=x", 2, "default/b"));
+		CHECK(enforces("b: drop from tag env=test to tag env=prod\ndefault out allow\n"));
+		CHECK(does("vport set vm2 --tag env=dev") && !reaches(2, 1, 80));
 	}
 	TEST("it may if the defaults go on denying, as no allowance could admit that traffic")
 	{
 		const char *rules = "d: drop from tag env=dev to vport vm1 service ssh\n"
 				    "a: allow in from 10.9.0.1 service ssh\n"
-				    "w: allow service tcp 80\n";
+				    "w: allow service tcp 80\ndefault out allow\n";
 
 		CHECK(enforces(text("%sb: allow from tag env=prod service ssh\n", rules)));
-		CHECK(fails("vport set vm2 --tag env=prod", 2, "vport vm2: rule default/d"));
+		CHECK(fails("vport set vm2 --tag env=prod", 2, "vm2*rule default/d"));
 		CHECK(enforces(rules) && does("vport set vm2 --tag env=prod") &&
 		      !reaches(2, 1, 22));
 		CHECK(does("vport set vm2 --tag env=dev"));
@@ -297,8 +369,7 @@ static void test_lost_denials(void)
 		CHECK(enforces(text(rules, "outer", "vm1")) && does("group add listed 10.77.0.1"));
 		for (size_t i = 0; i < ARRAY_SIZE(peers); i++) {
 			CHECK(enforces(text(rules, peers[i], "vm1")));
-			CHECK(fails("vport set vm2 --tag env=prod", 2,
-				    "vport vm2: rule default/d"));
+			CHECK(fails("vport set vm2 --tag env=prod", 2, "vm2*rule default/d"));
 			CHECK(enforces(text(rules, peers[i], "none")));
 			CHECK(does("vport set vm2 --tag env=prod") && !reaches(2, 1, 22));
 			CHECK(does("vport set vm2 --tag env=dev"));
@@ -309,8 +380,10 @@ static void test_lost_denials(void)
 	{
 		CHECK(enforces("d: drop in from tag env=test\ndefault allow\n"));
 		CHECK(does("machine add m --ip 10.77.0.40 --tag env=test") && !reaches(40, 1, 80));
-		CHECK(fails("machine set m --tag env=dev", 2, "m: rule default/d"));
-		CHECK(fails("machine del m", 2, "m: rule default/d") && !reaches(40, 1, 80));
+		CHECK(fails("machine set m --tag env=dev", 2, "machine/m*rule default/d"));
+		CHECK(fails("machine set m --ip 10.77.0.41", 2,
+			    "machine/m (10.77.0.40)*rule default/d"));
+		CHECK(fails("machine del m", 2, "machine/m*rule default/d") && !reaches(40, 1, 80));
 		CHECK(does("machine del m" FORCED) && reaches(40, 1, 80));
 	}
 	TEST("a new exception does not free a denied address")
@@ -320,7 +393,7 @@ static void test_lost_denials(void)
 			"d: drop in from bad, not ok\ns: drop in from not admins service ssh\n"
 			"default allow\n"));
 		CHECK(does("group add bad 10.77.0.22") && does("group add ok 10.77.0.30"));
-		CHECK(fails("group add ok 10.77.0.16/29", 2, "10.77.0.21: rule*10.77.0.22: rule"));
+		CHECK(fails("group add ok 10.77.0.16/29", 2, "10.77.0.2*rule default/d"));
 		CHECK(!reaches(22, 1, 80) && does("group add admins 10.77.0.30") &&
 		      reaches(30, 1, 22));
 		CHECK(does("group del bad 10.77.0.22") && reaches(22, 1, 80));
@@ -332,10 +405,10 @@ static void test_lost_denials(void)
 
 		CHECK(enforces(text("group guests { 10.77.0.20/30, tag env=dev }\n%s", rules)));
 		CHECK(does("group add guests 10.77.0.30"));
-		CHECK(fails("group del guests 10.77.0.30", 2, "10.77.0.30: rule default/d"));
+		CHECK(fails("group del guests 10.77.0.30", 2, "10.77.0.30*rule default/d"));
 		CHECK(refuses(text("group guests { 10.77.0.20/31, tag env=dev }\n%s", rules),
-			      "10.77.0.23: rule default/d"));
-		CHECK(refuses(text("group guests { 10.77.0.20/30 }\n%s", rules), "vport vm2"));
+			      "10.77.0.2*rule default/d"));
+		CHECK(refuses(text("group guests { 10.77.0.20/30 }\n%s", rules), "from vm2"));
 		CHECK(!reaches(23, 1, 22) && !reaches(30, 1, 22));
 		CHECK(accepts(text("group guests { 10.77.0.16/29, vport vm2 }\n%s", rules)));
 	}
@@ -357,8 +430,7 @@ static void test_lost_denials(void)
 		const char *both = text("a: allow in from 10.9.0.1 service admin\n%s", denial);
 
 		CHECK(enforces(text("service admin { tcp 22, tcp 23 }\n%s", both)));
-		CHECK(refuses(text("service admin { tcp 23 }\n%s", both),
-			      "service all: rule default/d"));
+		CHECK(refuses(text("service admin { tcp 23 }\n%s", both), "tcp 22*rule default/d"));
 		CHECK(!reaches(20, 1, 22) &&
 		      accepts(text("service admin { tcp 21-23 }\n%s", both)));
 		CHECK(accepts(text("service admin { tcp 21-23 }\n%s", denial)));
@@ -381,6 +453,37 @@ static void test_void_denials(void)
 		      !reaches(20, 1, 443));
 		CHECK(does("rule add deny 443/tcp --force=void-denial"));
 	}
+	TEST("so is one that loses a part to an allowance which is no exception, unless that is "
+	     "meant")
+	{
+		const char *denial = "d: drop in from 10.77.0.20";
+
+		CHECK(enforces(SITE) &&
+		      refuses(text(SITE "%s\n", denial), "tcp 443 from 10.77.0.20*a part"));
+		CHECK(does(text("rule add %s --after web", denial)) && enforces(SITE));
+		CHECK(accepts(text(SITE "%s comment \"nolint:conflict\"\n", denial)) &&
+		      enforces(SITE));
+		CHECK(accepts(
+			text("tier a { web: allow in service https }\ntier b { %s }\n", denial)));
+		CHECK(fails("rule add drop in from 10.77.0.21", 2, "--before a/web"));
+	}
+	TEST("an old gap does not stop an edit of its denial, and an import keeps its order")
+	{
+		const char *imported = "# Imported from x by dfwctl. Checksum 1.\n" SITE
+				       "d: drop in from 10.77.0.20\n";
+
+		CHECK(enforces(SITE "d: drop in from 10.77.0.20/31\n"));
+		CHECK(accepts(SITE "d: drop in from 10.77.0.21\n") && accepts(imported));
+		CHECK(refuses(text("%se: drop in from 10.77.0.22\n", imported), "default/e"));
+	}
+	TEST("a single block is refused within a management prefix, but not around it")
+	{
+		CHECK(does("group add dfw-management 10.77.0.48/30"));
+		CHECK(fails("block 10.77.0.49", 2, "management address*--force=void-denial"));
+		CHECK(does("block 10.77.0.48/29") && does("block 10.77.0.49 --force=void-denial"));
+		CHECK(does("unblock 10.77.0.49 10.77.0.48/29") &&
+		      does("group del dfw-management 10.77.0.48/30"));
+	}
 	TEST("it is also void if the allowance has all VMs that exist")
 	{
 		CHECK(enforces("a: allow in to vport \"vm*\" service ssh\ndefault allow\n"));
@@ -400,17 +503,17 @@ static void test_void_denials(void)
 		CHECK(fails("rule add allow 22/tcp --first", 2, "default/d*--force=lost-denial"));
 		CHECK(does("rule add allow 22/tcp") && !reaches(20, 1, 22) && reaches(21, 1, 22));
 		CHECK(enforces("d: drop in service ssh\na: allow in\n"));
-		CHECK(refuses("a: allow in\nd: drop in service ssh\n", "default/a*default/d"));
+		CHECK(refuses("a: allow in\nd: drop in service ssh\n", "default/d*default/a"));
 	}
 	TEST("so is a group that grows until its allowance does, by a command or a file")
 	{
 		const char *rules = "a: allow in from staff\nd: drop in from 10.77.0.20\n";
 
 		CHECK(enforces(text("group staff { 10.9.0.1 }\n%s", rules)));
-		CHECK(fails("group add staff 10.77.0.16/28", 2, "default/a*default/d"));
-		CHECK(fails("group add staff --replace 10.77.0.20", 2, "default/a*default/d"));
+		CHECK(fails("group add staff 10.77.0.16/28", 2, "default/d*default/a"));
+		CHECK(fails("group add staff --replace 10.77.0.20", 2, "default/d*default/a"));
 		CHECK(refuses(text("group staff { 10.77.0.0/24 }\n%s", rules),
-			      "default/a*default/d"));
+			      "default/d*default/a"));
 		CHECK(does("group add staff 10.77.0.21") && reaches(21, 1, 80) &&
 		      !reaches(20, 1, 80));
 		CHECK(does("group add staff 10.77.0.16/28" FORCED) && reaches(20, 1, 80));
@@ -427,10 +530,31 @@ static void test_void_denials(void)
 			"tier t { p: pass in from far; q: pass in from 10.77.0.21; a: allow }\n"
 			"tier u { d: drop in from 10.77.0.20; e: drop in from 10.77.0.21 }\n"));
 		CHECK(does("group add far 10.77.0.20 10.77.0.30") && !reaches(20, 1, 80));
-		CHECK(fails("group del far 10.77.0.20", 2, "t/a*u/d") && !reaches(20, 1, 80));
-		CHECK(fails("rule del t/q", 2, "t/a*u/e") && !reaches(21, 1, 80));
+		CHECK(fails("group del far 10.77.0.20", 2, "u/d*t/a") && !reaches(20, 1, 80));
+		CHECK(fails("rule del t/q", 2, "u/e*t/a") && !reaches(21, 1, 80));
 		CHECK(does("group del far 10.77.0.30") && does("rule del u/e") &&
 		      does("rule del t/q"));
+	}
+}
+
+static void test_vport_lists(void)
+{
+	const char *apply = "vport apply " LIST_FILE;
+
+	TEST("a saved list does not undo a later mode or address, and a new copy takes them over")
+	{
+		CHECK(enforces("default out allow\n") && does("vport set vm1 --mode monitor"));
+		CHECK(does("-j vport list --local") && writes(LIST_FILE, printed));
+		CHECK(does("vport set vm1 --mode enforce") &&
+		      fails(apply, 2, "vm1: mode*undone-work"));
+		CHECK(does(text("%s --force=undone-work", apply)) && reaches(20, 1, 80) &&
+		      does(apply));
+		CHECK(does("vport set vm2 --ip +10.77.0.102") &&
+		      fails(apply, 2, "vm2: ips*10.77.0.102"));
+		CHECK(dfwd_restarts() && fails(apply, 2, "vm2: ips"));
+		CHECK(does("vport set vm1 --mode enforce"));
+		CHECK(does("-j vport list --local") && writes(LIST_FILE, printed) && does(apply));
+		CHECK(!reaches(20, 1, 80));
 	}
 }
 
@@ -517,6 +641,7 @@ int main(void)
 	test_allowed_lists();
 	test_lost_denials();
 	test_void_denials();
+	test_vport_lists();
 	test_base_and_countdown();
 	json_decref(last_reply);
 	arena_free(&arena);

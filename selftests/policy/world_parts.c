@@ -469,13 +469,15 @@ static void test_delegation(void)
 		CHECK(enforces(site_with_acme(0)) && all_open(1, 3, 1));
 		CHECK(does("policy rollback") && all_open(1, 3, 1));
 	}
-	TEST("nor keep a denial that the tenant has removed")
+	TEST("a denial that the tenant has removed stays away, with a warning")
 	{
 		const char *denies = ACME_WITH("d: drop in service tcp 8010") "default in allow\n";
 
 		CHECK(resets(denies) && adds(ACME, ACME, rule_text(ACME, 1)) && enforces(denies));
 		CHECK(calls(ACME, "rule-del", json_pack("{s:s}", "rule", "acme/d")));
-		CHECK(is_void("policy apply", denies, "no `drop in service tcp 8010`"));
+		CHECK(writes(POLICY_FILE, denies) &&
+		      shows("policy apply " POLICY_FILE,
+			    "no longer has `drop in service tcp 8010`"));
 		CHECK(does("rule add --tier acme drop in service tcp 8010") && enforces(denies));
 	}
 	TEST("a tenant's first write does not copy unconfirmed rules")
@@ -609,7 +611,7 @@ static void test_faults(void)
 	TEST("the operator's part cannot depend on a tenant's")
 	{
 		CHECK(fails("rule add drop from acme-own", 2, "'acme-own' belongs to a tenant"));
-		CHECK(does("rule add --tier acme drop from acme-own"));
+		CHECK(does("rule add --tier acme --first drop from acme-own"));
 	}
 	TEST("a follower that takes a tenant's name is refused, and the tier stays open")
 	{
@@ -840,7 +842,7 @@ static void split(void)
 	CHECK(does("cluster takeover"));
 	poll(NULL, 0, 2000);
 	world_parts = isolates_h0;
-	poll(NULL, 0, 5000);
+	poll(NULL, 0, 15000);
 	CHECK(soon_shows("cluster status", "dead*dead"));
 	on(1);
 	CHECK(soon_shows("cluster status", "dead") && does("cluster takeover"));

@@ -959,7 +959,7 @@ static bool requests_host(const char *name, uint16_t port)
 
 #define BY_NAME(name)                                                                              \
 	"w: allow out to fqdn \"" name "\" service tcp 9400, 9403 server-name private-addresses\n" \
-	"x: drop out service tcp 9400\n" OPEN
+	"x: drop out service tcp 9400 comment \"nolint:conflict\"\n" OPEN
 
 static void test_features(void)
 {

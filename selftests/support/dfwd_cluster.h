@@ -221,8 +221,9 @@ static bool joins(int number)
 					  number < operators ? " --operator" : "")))
 		return false;
 	on(number);
-	return ctl("cluster join " INVITATION_FILE " --address %s --replicas %d", address(number),
-		   replicas);
+	return ctl("cluster join " INVITATION_FILE
+		   " --address %s --replicas %d --force=lost-denial",
+		   address(number), replicas);
 }
 
 static inline void collect(void)

@@ -330,8 +330,8 @@ static int check_editors_force(const json_t *given)
 
 	if (json && record_decode(force, json, NULL, &force) < 0)
 		return as_invalid(-EINVAL);
-	if (force.checks & ~(uint32_t)(CHECK_LOST_DENIAL | CHECK_VOID_DENIAL))
-		return forbid("an editor can force only lost-denial and void-denial");
+	if (force.checks & ~(uint32_t)(CHECK_LOST_DENIAL | CHECK_VOID_DENIAL | CHECK_UNDONE_WORK))
+		return forbid("an editor can force only lost-denial, void-denial and undone-work");
 	return 0;
 }
 

@@ -167,7 +167,8 @@ static enum exit_status run_vport_apply(const struct invocation *call)
 static const struct option_spec vport_apply_options[] = {
 	{.name = "--prune", .help = "delete this host's vports that are not in the file"},
 	{.name = "--dry-run", .help = "only show the changes"},
-	FORCE_OPTION(CHECK_WRONG_DEVICE, CHECK_RUNNING_VM | CHECK_LOCKOUT | CHECK_LOST_DENIAL),
+	FORCE_OPTION(CHECK_WRONG_DEVICE,
+		     CHECK_RUNNING_VM | CHECK_LOCKOUT | CHECK_LOST_DENIAL | CHECK_UNDONE_WORK),
 	HOST_OPTION,
 };
 

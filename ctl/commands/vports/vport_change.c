@@ -10,6 +10,7 @@
 #include "libdfw/model/vports/vm.h"
 #include "policy/followed.h"
 #include "ctl/cli/output.h"
+#include "ctl/commands/policy.h"
 #include "ctl/cli/value.h"
 #include "ctl/commands/vports/vport.h"
 #include "ctl/cli/options.h"
@@ -454,17 +455,19 @@ static enum exit_status review_vport(struct vport_command *command,
 
 static void review_dry_run(struct vport_command *command)
 {
-	struct string_list names = {};
+	struct policy_diff_arguments retag = {};
 	struct vport_status before;
 
 	list_for_each (result, &command->results)
-		*list_push(&command->arena, &names) = result->now.vport.name;
-	if (!given(command->call, "--tag") || !names.nr)
+		*list_push(&command->arena, &retag.retagged) = result->now.vport.name;
+	if (!given(command->call, "--tag") || !retag.retagged.nr)
 		return;
-	before = status_before(&command->before, names.items[0]);
-	preview_tags(
-		command->call, &names,
-		requested_tag_changes(&command->arena, command->arguments, &before.settings.tags));
+	before = status_before(&command->before, retag.retagged.items[0]);
+	retag.tag_changes =
+		requested_tag_changes(&command->arena, command->arguments, &before.settings.tags);
+	if (!command->call->json && streq(command->done, "changed"))
+		print_policy_diff(command->call, &retag);
+	preview_tags(command->call, &retag.retagged, retag.tag_changes);
 }
 
 /* Prints the outcome for each vport. `json` is a list of their results, and -j prints it as such

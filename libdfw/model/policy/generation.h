@@ -93,6 +93,9 @@ RECORD_DECLARE(policy_generation, POLICY_GENERATION_FIELDS);
 	  .omit_empty = true)                                                                      \
 	F(boolean, allow_lost_denial, VIEWER, "skip that check", .omit_empty = true)               \
 	F(boolean, allow_void_denial, VIEWER, "skip that check", .omit_empty = true)               \
+	F(boolean, allow_undone_work, VIEWER, "skip that check", .omit_empty = true)               \
+	F(boolean, is_placed, VIEWER, "its author has stated where new rules stand",               \
+	  .omit_empty = true)                                                                      \
 	F(boolean, allow_lockout, VIEWER, "skip the lockout check")
 RECORD_DECLARE(policy_update, POLICY_UPDATE_FIELDS);
 

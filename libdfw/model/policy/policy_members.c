@@ -32,14 +32,37 @@ bool policy_members_are_blocks(const char *name)
 	return strncmp(name, POLICY_BLOCKED, length) == 0 && suffix_valid(name + length);
 }
 
-bool policy_members_are_loaded(const char *name)
+/* Returns the character before MEMBERS_LOADED in the name of a loaded list, or NULL. */
+static const char *find_loaded_mark(const char *name)
 {
-	const char *mark = strchr(name, MEMBERS_FEED);
+	const char *mark = strchr(name, MEMBERS_FEED), *rest;
 
 	if (strchr(name, MEMBERS_ZONE) &&
 	    !network_is_in(strchr(name, MEMBERS_ZONE) + 1, NETWORK_LOCAL))
 		mark = strrchr(name, '/');
-	return mark && streq(mark + 1, MEMBERS_LOADED);
+	if (!mark || !begins_with(mark + 1, MEMBERS_LOADED))
+		return NULL;
+	rest = mark + 1 + strlen(MEMBERS_LOADED);
+	if (*rest && *rest != '-')
+		return NULL;
+	return mark;
+}
+
+const char *policy_members_list(const char *name)
+{
+	const char *mark = find_loaded_mark(name), *rest;
+
+	if (!mark)
+		return NULL;
+	rest = mark + 1 + strlen(MEMBERS_LOADED);
+	if (*rest == '-')
+		rest++;
+	return rest;
+}
+
+bool policy_members_are_loaded(const char *name)
+{
+	return find_loaded_mark(name) != NULL;
 }
 
 const char *policy_members_feed(const char *name)
@@ -51,26 +74,31 @@ const char *policy_members_feed(const char *name)
 	return mark + 1;
 }
 
-const char *policy_members_loaded(struct arena *arena, const char *name)
+const char *policy_members_loaded(struct arena *arena, const char *name, const char *list)
 {
 	const char *zone = strchr(name, MEMBERS_ZONE);
 	const char *loaded;
 
 	if (strchr(name, MEMBERS_FEED) || policy_members_are_loaded(name))
 		return NULL;
-	if (!zone)
-		return arena_printf(arena, "%s%c" MEMBERS_LOADED, name, MEMBERS_FEED);
-	loaded = arena_printf(arena, "%s/" MEMBERS_LOADED, name);
-	if (!policy_members_are_loaded(loaded) || !suffix_valid(loaded + (zone - name)))
+	loaded = arena_printf(arena, "%s%c" MEMBERS_LOADED "%s%s", name, zone ? '/' : MEMBERS_FEED,
+			      list[0] ? "-" : "", list);
+	if (zone && (!policy_members_are_loaded(loaded) || !suffix_valid(loaded + (zone - name))))
 		return NULL;
 	return loaded;
 }
 
 const char *policy_members_single(struct arena *arena, const char *name)
 {
-	if (!policy_members_are_loaded(name))
-		return name;
-	return arena_copy(arena, name, strlen(name) - strlen("@" MEMBERS_LOADED));
+	const char *mark = find_loaded_mark(name);
+
+	return mark ? arena_copy(arena, name, (size_t)(mark - name)) : name;
+}
+
+bool policy_members_belong_to(const char *name, const char *single)
+{
+	return streq(name, single) ||
+	       (begins_with(name, single) && find_loaded_mark(name) == name + strlen(single));
 }
 
 const struct group *policy_members_target(const struct policy *policy, const char *name,

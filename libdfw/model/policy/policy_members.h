@@ -24,18 +24,25 @@ uint64_t policy_members_space(const char *name);
 bool policy_members_are_blocks(const char *name);
 
 /*
- * What files have loaded into a group is a list of its own, so that the next file replaces nothing
- * else. It is named like a feed, or within one address space like a network of that space.
+ * What a file has loaded into a group is a list of its own, so that the next version of that file
+ * replaces nothing else. It is stored like a feed, or within one address space like a network of
+ * that space, as "dfw-file-NAME". A list without a name is "dfw-file".
  */
 #define MEMBERS_LOADED "dfw-file"
+constexpr size_t LIST_NAME_MAX = 22;
 
-/* Returns the loaded list of "GROUP" or "GROUP%NETWORK". NULL: the name is that of a feed or of a
- * loaded list, or its network is local to a host, and so is an address space by its whole name. */
-const char *policy_members_loaded(struct arena *arena, const char *name);
+/* Returns the loaded list of "GROUP" or "GROUP%NETWORK" with this name, or for "" the one without.
+ * NULL: `name` is that of a feed or of a loaded list, or its network is local to a host, and so is
+ * an address space by its whole name. */
+const char *policy_members_loaded(struct arena *arena, const char *name, const char *list);
+/* Returns the NAME of a loaded list, which may be "". NULL: it is none. */
+const char *policy_members_list(const char *name);
 /* Whether the name is that of a loaded list. */
 bool policy_members_are_loaded(const char *name);
 /* Returns the name of the group's single entries for a loaded list, and any other name itself. */
 const char *policy_members_single(struct arena *arena, const char *name);
+/* Whether the name is `single`, or that of one of its loaded lists. */
+bool policy_members_belong_to(const char *name, const char *single);
 /* Returns the feed's name within "GROUP@FEED", or NULL. */
 const char *policy_members_feed(const char *name);
 

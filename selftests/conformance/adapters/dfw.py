@@ -61,7 +61,7 @@ def stop(how=signal.SIGTERM):
 def apply(text):
     path = os.path.join(DIR, "policy.dfw")
     with open(path, "w") as f: f.write(policy(text))
-    ctl_run("policy", "apply", path)
+    ctl_run("policy", "apply", "--force=lost-denial,void-denial", path)
 
 def setup(host_ns, vm_if, wire_if, policy_text):
     global NS, INSTANCE, VMIF, DIR, LOG
