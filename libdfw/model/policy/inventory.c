@@ -530,8 +530,11 @@ struct vm_nic inventory_nic(struct arena *arena, const struct inventory *invento
 				   .vm = listing->candidates[i].vm,
 				   .vm_id = listing->candidates[i].vm_id};
 
-	if (name_is_machine(nic.vport))
-		return (struct vm_nic){nic.vport, nic.vport, nic.vport, .vm_id = nic.vport};
+	if (name_is_machine(nic.vport)) {
+		const char *name = arena_strdup(arena, nic.vport);
+
+		return (struct vm_nic){name, name, name, .vm_id = name};
+	}
 	return vm_nic_complete(arena, nic);
 }
 
