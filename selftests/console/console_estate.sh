@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # The console for an estate of 10,000 VMs: 3,333 applications, each with three VMs and ten rules.
-# DFW_APPLICATIONS names another number. The times are only printed, not checked.
+# DFW_APPLICATIONS names another number, above 250. The times are only printed, not checked, but so
+# many VMs need an idle machine to stay within the product's own deadlines.
 # shellcheck source=selftests/support/console_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/console_lib.sh"
 # shellcheck source=selftests/support/many_lib.sh

@@ -1,7 +1,8 @@
 #!/bin/bash
 # SPDX-License-Identifier: GPL-2.0
 # Three hosts take in a million prefixes, and then another million in their place. Meanwhile each is
-# asked all the time how it sees the others, and an operator blocks addresses.
+# asked all the time how it sees the others, and an operator blocks addresses. The product's
+# deadlines then hold only on an idle machine; world_intake.c has these cases on a virtual clock.
 # shellcheck source=selftests/support/cluster_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../support/cluster_lib.sh"
 need_root

@@ -135,6 +135,22 @@ static void test_loading(int slow)
 	}
 }
 
+static void test_liveness(void)
+{
+	TEST("no host looks down while one of them takes long over a list")
+	{
+		begin_load(0, "group add a --replace", 9, "");
+		for (int round = 0; round < 5; round++) {
+			poll(NULL, 0, 3000);
+			for (int number = 0; number < HOSTS; number++) {
+				on(number);
+				CHECK(sees_all());
+			}
+		}
+		CHECK(is_loading() && ends_load());
+	}
+}
+
 static void test_conflicts(void)
 {
 	TEST("a list is planned again if a change in between names one of its members")
@@ -358,5 +374,6 @@ int main(void)
 	test_conflicts();
 	test_failing_closed();
 	test_networks();
+	test_liveness();
 	return cluster_end();
 }
