@@ -307,6 +307,7 @@ LINKER = $(CC) $(CFLAGS) -pie $(LINK_FLAGS)
 $(LINKED):
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
+	@$(LINK_CHECK)
 	$(Q)$(LINKER) $(LDFLAGS) $(WRAPS) -o $@ $(filter %.o %.so,$^) -Wl,--as-needed \
 		-Wl,--start-group $(filter %.a,$^) -Wl,--end-group $(LDLIBS)
 

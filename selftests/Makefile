@@ -12,13 +12,15 @@ SANITIZE := -fsanitize=address,undefined -fno-sanitize-recover=all -fno-omit-fra
 # These checks take a quarter of the compiler's time, and AddressSanitizer stops the access to which
 # each such error leads. The searching fuzzers keep them.
 SANITIZE += -fno-sanitize=null,object-size,pointer-overflow
+# Without their messages, the objects have half the size. selftests/support/traps.c names the line.
+SANITIZE += -fsanitize-trap=undefined
 # The datapath's headers, compiled for this machine's CPU.
 HOST_FLAGS := -DDFW_HOST -fno-strict-aliasing
 
 # ---- Objects: optimised in obj/, with sanitizers in san/, for clang's fuzzers in fuzz/obj/ -------
 
 san = $(patsubst %.c,$(B)/san/%.o,$(1))
-$(B)/san/%.o: %.c
+$(B)/san/%.o: %.c $(B)/obj/compiler-checked
 	$(call compile,SAN,$(CC) $(CPPFLAGS) $(CFLAGS) $(SANITIZE))
 $(call san,$(LIBRARY)): | $(GENERATED_HEADERS)
 $(call san,$(VERSIONED)): $(CHANGELOG)
@@ -29,19 +31,12 @@ $(call san,$(SOURCES_dfwd) $(wildcard selftests/datapath/bpf_*.c)): | $(SKELETON
 PRODUCT := $(sort $(LIBRARY) $(SYNC) $(foreach name,$(PROGRAMS),$(SOURCES_$(name))))
 SUPPORT := $(call sources,selftests/support/classifier selftests/support/sync_sim)
 TESTED_CODE := $(filter-out %/main.c,$(PRODUCT) $(SUPPORT))
-# To shorten the build, these folders keep their ordinary objects in an archive with sanitizers.
-# They are tested as parts of whole programs; see the target `sanitized`.
-UNCHECKED := $(filter ctl/ca/% ctl/commands/% loader/% sync/daemon/log/%,$(TESTED_CODE)) \
-	$(filter $(wildcard sync/daemon/*.c),$(TESTED_CODE))
-UNCHECKED := $(filter-out loader/serve/% loader/state/%,$(UNCHECKED))
-# follow/ has an archive of its own, which `make check` need not build.
-FOLLOW := $(filter follow/%,$(TESTED_CODE))
-CHECKED := $(filter-out $(UNCHECKED) $(FOLLOW),$(TESTED_CODE))
 
-ARCHIVES += $(B)/obj/tested.a $(B)/san/tested.a $(B)/san/tested_follow.a
+ARCHIVES += $(B)/obj/tested.a $(B)/san/tested.a
 $(B)/obj/tested.a: $(call obj,$(TESTED_CODE))
-$(B)/san/tested.a: $(call san,$(CHECKED)) $(call obj,$(UNCHECKED) $(FOLLOW))
-$(B)/san/tested_follow.a: $(call san,$(CHECKED) $(FOLLOW)) $(call obj,$(UNCHECKED))
+$(B)/san/tested.a: $(call san,$(TESTED_CODE))
+# What a test with sanitizers is linked with.
+SAN_TESTED := $(call obj,selftests/support/traps.c) $(B)/san/tested.a
 
 # These replace functions of other libraries, so they are linked as objects.
 KERNEL := $(call sources,selftests/support/kernel_sim)
@@ -62,19 +57,17 @@ BPF_TESTS := $(call tests,bpf_%)
 HOST_TESTS := $(call tests,datapath_% tcp_%)
 DFWD_TESTS := $(call tests,dfwd_%)
 WORLD_TESTS := $(call tests,world_%)
-FOLLOW_TESTS := $(call tests,follow_% kubernetes% platform_%)
 SAN_TESTS := $(filter-out $(WORLD_TESTS),$(UNIT_TESTS))
 # The other builds of a unit test, which selftests/table explains.
-FAST_TESTS := $(SAN_TESTS:=.fast)
-FAST_WORLDS := $(DFWD_TESTS:=.world)
+FAST_TESTS := $(UNIT_TESTS:=.fast)
+DFWD_WORLDS := $(DFWD_TESTS:=.world)
 REAL_WORLDS := $(WORLD_TESTS:=.real)
 
 .SECONDEXPANSION:
 $(SAN_TESTS) $(REAL_WORLDS): $$(call san,$$(call source_of,$$(basename $$@)))
-$(filter-out $(FOLLOW_TESTS),$(SAN_TESTS)) $(REAL_WORLDS): $(B)/san/tested.a
-$(FOLLOW_TESTS): $(B)/san/tested_follow.a
-$(FAST_TESTS) $(WORLD_TESTS) $(FAST_WORLDS): $$(call obj,$$(call source_of,$$(basename $$@))) \
-	$(B)/obj/tested.a
+$(FAST_TESTS) $(WORLD_TESTS) $(DFWD_WORLDS): $$(call obj,$$(call source_of,$$(basename $$@)))
+$(UNIT_TESTS) $(DFWD_WORLDS) $(REAL_WORLDS): $(SAN_TESTED)
+$(FAST_TESTS): $(B)/obj/tested.a
 $(BPF_TESTS): | $(BPF_OBJECTS) $(S)/bench/classify.bpf.o
 
 $(HOST_TESTS): $(call san,$(HOST))
@@ -94,7 +87,7 @@ $(call obj,$(UNOPTIMISED)): private CFLAGS += -O0
 $(call obj,$(UNOPTIMISED)): private HARDENING :=
 # The same holds for the code in which tests with sanitizers spend little time.
 SELDOM_RUN := $(call sources,ops libdfw/control libdfw/store common/system \
-	ctl export follow import loader/serve loader/state policy/edit server sync/daemon \
+	ctl export follow import loader policy/edit server sync/daemon \
 	sync/etcd sync/secure selftests/fuzz)
 $(call san,$(filter-out follow/kubernetes/%,$(SELDOM_RUN))): private SANITIZE += $(COMPILE_FAST)
 
@@ -110,31 +103,49 @@ $(DFWD_TESTS) $(DFWD_TESTS:=.fast) $(REAL_WORLDS): | $(S)/kernel.so $(S)/later/d
 	$(PROGRAMS:%=$(B)/%)
 
 # A world test runs all programs of a cluster in one process: selftests/support/world/world.h.
-WORLD_PROGRAMS := $(patsubst %,$(S)/world/%.o,dfwd dfwsyncd dfwctl follow)
-$(foreach name,dfwd dfwsyncd dfwctl,$(eval $(S)/world/$(name).o: $(call obj,$(SOURCES_$(name)))))
-$(S)/world/follow.o: $(call obj,$(SOURCES_dfw-follow)) $(B)/obj/import.a
+# The tests share them as world.so, which has sanitizers, and as world.fast.so.
+WORLD_PROGRAMS := dfwd dfwsyncd dfwctl dfw-follow
+# A copy of the daemons for each host saves a test of a cluster a tenth of its time.
+WORLD_COPIES := second_dfwd third_dfwd second_dfwsyncd third_dfwsyncd
+WORLD_OBJECTS := $(call obj,$(WORLD) $(KERNEL))
+in_world = $(foreach kind,$(1),$(patsubst %,$(S)/world/$(kind)/%.o,$(2)))
 # A world has no TCP, so it or a test may define these functions in place of a program's.
 REPLACEABLE := api_probe limiter_greet
-$(S)/world/follow.o: private REPLACEABLE += 'http_*'
-$(WORLD_PROGRAMS): $(S)/world/%.o: selftests/support/world/statics.ld $(B)/obj/sync.a $(B)/libdfw.a
+$(call in_world,obj san,dfw-follow): private REPLACEABLE += 'http_*'
+$(foreach kind,obj san,$(foreach name,$(WORLD_PROGRAMS),$(eval \
+	$(call in_world,$(kind),$(name)): $(call $(kind),$(SOURCES_$(name))) $(B)/$(kind)/tested.a)))
+# world_names PREFIX: the options that rename a program's three symbols, which begin with PREFIX.
+world_names = $(foreach name,main statics statics_end, \
+	--redefine-sym $(1)$(name)=$(subst -,_,$(basename $(@F)))_$(name))
+$(call in_world,obj san,$(WORLD_PROGRAMS)): selftests/support/world/statics.ld
 	$(call say,LINK,$@)
 	@mkdir -p $(@D)
-	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) --start-group $(filter %.a,$^) --end-group
-	$(Q)$(OBJCOPY) -w --redefine-sym main=$*_main -G $*_main $(REPLACEABLE:%=-G %) \
-		$(REPLACEABLE:%=-W %) --rename-section statics=$*_statics $@
+	$(Q)$(LD) -r -o $@ -T $< $(filter %.o,$^) $(filter %.a,$^)
+	$(Q)$(OBJCOPY) -w -G main -G statics -G statics_end $(REPLACEABLE:%=-G %) \
+		$(REPLACEABLE:%=-W %) $@
+	$(Q)$(OBJCOPY) $(call world_names,) --redefine-sym pthread_create=world_run_helper $@
+$(call in_world,obj san,$(WORLD_COPIES)): $$(@D)/$$(lastword $$(subst _, ,$$(@F)))
+	$(Q)$(OBJCOPY) $(call world_names,$(basename $(<F))_) $< $@
+.INTERMEDIATE: $(call in_world,obj san,$(WORLD_PROGRAMS) $(WORLD_COPIES))
+$(S)/world.so: $(call in_world,san,$(WORLD_PROGRAMS) $(WORLD_COPIES)) $(WORLD_OBJECTS)
+$(S)/world.fast.so: $(call in_world,obj,$(WORLD_PROGRAMS) $(WORLD_COPIES)) $(WORLD_OBJECTS)
+$(S)/world.so $(S)/world.fast.so:
+	$(call say,LINK,$@)
+	$(Q)$(CC) $(CFLAGS) $(LDFLAGS) -shared -Wl,-soname,$(@F) $(WRAPS) -o $@ \
+		$(filter $(S)/world/%,$^) -Wl,--as-needed $(LDLIBS)
 $(call obj,$(WORLD) $(KERNEL) $(call source_of,$(DFWD_TESTS))): \
 	private CPPFLAGS += -DPER_PROCESS=thread_local
-$(call obj,$(WORLD) $(KERNEL)): HARDENING :=
-# A copy of the daemons for each host saves a test of a cluster a tenth of its time.
-WORLD_COPIES := $(foreach copy,second third,$(patsubst %,$(S)/world/$(copy)_%.o,dfwd dfwsyncd))
-$(filter %_dfwd.o,$(WORLD_COPIES)): $(S)/world/dfwd.o
-$(filter %_dfwsyncd.o,$(WORLD_COPIES)): $(S)/world/dfwsyncd.o
-$(WORLD_COPIES): $(S)/world/%.o:
-	$(Q)$(OBJCOPY) --redefine-sym $(basename $(<F))_main=$*_main \
-		--rename-section $(basename $(<F))_statics=$*_statics $< $@
-$(WORLD_TESTS) $(FAST_WORLDS): $(WORLD_PROGRAMS) $(WORLD_COPIES) $(call obj,$(WORLD) $(KERNEL)) | \
-	$(S)/kernel.so $(BPF_OBJECTS)
-$(WORLD_TESTS) $(FAST_WORLDS): private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS))
+$(WORLD_OBJECTS): HARDENING :=
+ALL_WORLDS := $(WORLD_TESTS) $(WORLD_TESTS:=.fast) $(DFWD_WORLDS)
+$(WORLD_TESTS) $(DFWD_WORLDS): $(S)/world.so
+$(WORLD_TESTS:=.fast): $(S)/world.fast.so
+$(ALL_WORLDS): $(WORLD_OBJECTS) | $(S)/kernel.so $(BPF_OBJECTS)
+# A test's own wrapper would miss the calls of a library that was linked without it.
+$(ALL_WORLDS): private LINK_CHECK = \
+	! $(NM) -Du $(filter %.so,$^) | sed -n 's/@.*//; s/.* U //p' | grep -xF "$(WRAPPED)" || \
+	{ echo "$@: add that function to selftests/support/world/defaults.c"; false; }
+$(ALL_WORLDS): private LDFLAGS += -Wl,-rpath,'$$ORIGIN/..'
+$(ALL_WORLDS) $(S)/world.so $(S)/world.fast.so: private LDLIBS := $(filter-out -lnanomsg,$(LDLIBS))
 
 # ---- The tests' tools ----------------------------------------------------------------------------
 
@@ -194,13 +205,13 @@ $(call san,$(HOST_FUZZERS)): CPPFLAGS += $(HOST_FLAGS)
 $(call san,$(HOST_FUZZERS)): private SANITIZE += -O1
 ARCHIVES += $(B)/fuzz/obj/tested.a
 RUN_FILES := loader/exports/% loader/flowlog/marks.c loader/flowlog/logged_flows.c
-UNFUZZED := $(filter-out $(RUN_FILES),$(filter $(UNCHECKED) export/% loader/%,$(TESTED_CODE)))
+UNFUZZED := ctl/ca/% ctl/commands/% export/% loader/% sync/daemon/log/% $(wildcard sync/daemon/*.c)
+UNFUZZED := $(filter-out $(RUN_FILES),$(filter $(UNFUZZED),$(TESTED_CODE)))
 $(B)/fuzz/obj/tested.a: $(call fuzzed,$(filter-out $(UNFUZZED),$(TESTED_CODE))) \
 	$(call obj,$(UNFUZZED))
 $(SEARCHERS): $(B)/fuzz/%: $(B)/fuzz/obj/selftests/fuzz/%_fuzz.o $(B)/fuzz/obj/tested.a
 $(SEARCHERS): private LINKER = $(CLANG) $(FUZZ_CFLAGS) -fsanitize=fuzzer
-$(REPLAYS): $(S)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) \
-	$(B)/san/tested_follow.a
+$(REPLAYS): $(S)/fuzz/%: $(call san,selftests/fuzz/%_fuzz.c selftests/fuzz/replay.c) $(SAN_TESTED)
 $(HOST_FUZZERS:selftests/%_fuzz.c=$(B)/%): $(call fuzzed,$(HOST))
 $(HOST_FUZZERS:selftests/%_fuzz.c=$(S)/%): $(call san,$(HOST))
 # The fuzzer of operations asks a real dfwd in the simulated kernel.
@@ -211,16 +222,17 @@ search-operations: export DFW_BUILD = $(B)
 
 # ---- Linking -------------------------------------------------------------------------------------
 
-TEST_PROGRAMS := $(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REAL_WORLDS) $(SEARCHERS) $(REPLAYS)
+TEST_PROGRAMS := $(UNIT_TESTS) $(FAST_TESTS) $(DFWD_WORLDS) $(REAL_WORLDS) $(SEARCHERS) $(REPLAYS)
 LINKED += $(TEST_PROGRAMS) $(TOOLS) $(BENCH_TOOLS) $(B)/sim
 # A test that defines __wrap_NAME() gets all calls of NAME().
-$(TEST_PROGRAMS): private WRAPS = $$($(NM) -g $(filter-out $(S)/world/% %.a,$^) | \
-	sed -n 's/.* T __wrap_/-Wl,--wrap=/p')
+WRAPPED = $$($(NM) -g $(filter-out $(S)/world% %.a,$^) | sed -n 's/.* [TW] __wrap_//p')
+$(TEST_PROGRAMS) $(S)/world.so $(S)/world.fast.so: private WRAPS = \
+	$$(for name in $(WRAPPED); do echo -Wl,--wrap=$$name; done)
 # A program that has an object with sanitizers is linked with them.
 LINK_FLAGS = $(if $(filter $(B)/san/%,$^),$(SANITIZE))
 # gold links the many tests in half the time, and in less without hashing them.
 ifneq ($(and $(IS_GCC),$(shell command -v ld.gold)),)
-$(UNIT_TESTS) $(FAST_TESTS) $(FAST_WORLDS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold \
+$(UNIT_TESTS) $(FAST_TESTS) $(DFWD_WORLDS) $(REPLAYS): private LDFLAGS += -fuse-ld=gold \
 	-Wl,--build-id=none
 endif
 

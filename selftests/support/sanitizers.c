@@ -11,7 +11,7 @@ const char *__ubsan_default_options(void);
  */
 const char *__asan_default_options(void)
 {
-	return "abort_on_error=1:detect_leaks=0:use_sigaltstack=0";
+	return "abort_on_error=1:detect_leaks=0:handle_sigill=1:handle_sigtrap=1:use_sigaltstack=0";
 }
 
 const char *__ubsan_default_options(void)

@@ -185,6 +185,9 @@ REPLACE(pthread_create, int, pthread_t *thread, void *options UNUSED, void *(*ru
 	return 0;
 }
 
+/* The programs call it by this name, since libgcc would link its own wrapper into their library. */
+[[gnu::alias("__wrap_pthread_create")]] typeof(__wrap_pthread_create) world_run_helper;
+
 REPLACE(pthread_join, int, pthread_t thread UNUSED, void **result UNUSED)
 {
 	return 0;

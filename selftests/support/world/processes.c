@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Threads that behave as processes, see <world.h>. A killed process leaks its heap. */
 #include <errno.h>
+#include <gnu/lib-names.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -22,6 +23,19 @@
 struct process processes[MAX_PROCESSES] = {{.pid = FIRST_PID, .name = "test"}};
 thread_local struct process *self = processes;
 
+/* Processes end without freeing their heap. */
+int __lsan_is_turned_off(void)
+{
+	return 1;
+}
+
+/* A sanitizer's report goes to the test's output, and not into the file of the process. */
+void __asan_on_error(void)
+{
+	if (self->program)
+		dup2(open("/proc/self/fd/2", O_WRONLY | O_APPEND), STDERR_FILENO);
+}
+
 /* ---- Static variables ------------------------------------------------------------------------ */
 
 /* The Makefile renames each program's main(), and gathers its variables in one section. There are
@@ -34,13 +48,12 @@ thread_local struct process *self = processes;
 	X(dfwsyncd, "/dfwsyncd")        \
 	X(second_dfwsyncd, "/dfwsyncd") \
 	X(third_dfwsyncd, "/dfwsyncd")  \
-	X(follow, "/dfw-follow")        \
+	X(dfw_follow, "/dfw-follow")    \
 	X(dfwctl, "/dfwctl")
 #define DECLARE(name, path)                     \
 	int name##_main(int argc, char **argv); \
-	extern char __start_##name##_statics[], __stop_##name##_statics[];
-#define DESCRIBE(name, path) \
-	{path, name##_main, __start_##name##_statics, __stop_##name##_statics, NULL, NULL, 0},
+	extern char name##_statics[], name##_statics_end[];
+#define DESCRIBE(name, path) {path, name##_main, name##_statics, name##_statics_end, NULL, NULL, 0},
 PROGRAMS(DECLARE)
 
 static struct program {
@@ -77,6 +90,16 @@ static void *new_pages(size_t bytes)
 	return must(pages == MAP_FAILED ? NULL : pages);
 }
 
+/* AddressSanitizer's memcpy() would object to the red zones between the variables. */
+static void copy_pages(void *to, const void *from, size_t bytes)
+{
+	static typeof(memcpy) *unchecked;
+
+	if (!unchecked)
+		unchecked = must(dlsym(dlopen(LIBC_SO, RTLD_LAZY), "memcpy"));
+	unchecked(to, from, bytes);
+}
+
 /* dfwd has megabytes of variables, and a copy at each turn would take most of a test's time. */
 static void move_pages(void *to, void *from, size_t bytes)
 {
@@ -102,7 +125,8 @@ void process_load_statics(void)
 		return;
 	bytes = statics_bytes(program);
 	if (!program->initial) {
-		program->initial = memcpy(must(malloc(bytes)), program->statics, bytes);
+		program->initial = new_pages(bytes);
+		copy_pages(program->initial, program->statics, bytes);
 		move_pages(program->statics, new_pages(bytes), bytes); /* a file's cannot move */
 	}
 	if (program->loaded)
@@ -110,7 +134,7 @@ void process_load_statics(void)
 	if (self->statics)
 		move_pages(program->statics, self->statics, bytes);
 	else
-		memcpy(program->statics, program->initial, bytes);
+		copy_pages(program->statics, program->initial, bytes);
 	program->loaded = self;
 }
 

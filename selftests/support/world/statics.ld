@@ -6,5 +6,10 @@ SECTIONS
 	.data.rel.ro 0 : { *(.data.rel.ro .data.rel.ro.*) }
 	/* All processes add to the same counters of `make coverage`. */
 	.bss 0 : { *(.bss.__gcov*) }
-	statics 0 : ALIGN(65536) { *(.data .data.* .bss .bss.*) . = ALIGN(65536); }
+	statics 0 : ALIGN(65536) {
+		statics = .;
+		*(.data .data.* .bss .bss.*)
+		. = ALIGN(65536);
+		statics_end = .;
+	}
 }

@@ -6,8 +6,8 @@
  * A world of hosts in one process. A seed decides all timing and all random numbers, so a run
  * repeats exactly, also in a debugger.
  *
- * The Makefile links a test of a cluster with the unchanged objects of dfwd, dfwsyncd and dfwctl,
- * and with the simulated kernel. The files here replace the calls that would make two runs differ:
+ * The Makefile links a test of a cluster with a library of the unchanged programs, and with the
+ * simulated kernel. The files here replace the calls that would make two runs differ:
  *
  *	turns.c		the clock, and the order in which processes run
  *	processes.c	a process is a thread with its own descriptors, environment and statics
@@ -26,7 +26,8 @@
 #include <sys/types.h>
 
 /* Defines the function that our objects call instead of `name`. Shared libraries keep the real one.
- * The Makefile finds these lines and passes --wrap to the linker. */
+ * The Makefile finds these lines and passes --wrap to the linker. A test's own replacement reaches
+ * the programs only if defaults.c has the function. */
 #define REPLACE(name, type, parameters...) \
 	type __real_##name(parameters);    \
 	type __wrap_##name(parameters);    \
