@@ -113,7 +113,8 @@ in_world = $(foreach kind,$(1),$(patsubst %,$(S)/world/$(kind)/%.o,$(2)))
 REPLACEABLE := api_probe limiter_greet
 $(call in_world,obj san,dfw-follow): private REPLACEABLE += 'http_*'
 $(foreach kind,obj san,$(foreach name,$(WORLD_PROGRAMS),$(eval \
-	$(call in_world,$(kind),$(name)): $(call $(kind),$(SOURCES_$(name))) $(B)/$(kind)/tested.a)))
+	$(call in_world,$(kind),$(name)): $(call $(kind),$(SOURCES_$(name))) \
+		$(B)/$(kind)/tested.a)))
 # world_names PREFIX: the options that rename a program's three symbols, which begin with PREFIX.
 world_names = $(foreach name,main statics statics_end, \
 	--redefine-sym $(1)$(name)=$(subst -,_,$(basename $(@F)))_$(name))

@@ -35,7 +35,9 @@ all_programs() {
 
 unpacks() {
     local package
-    for package in "$BUILD"/deb/*.deb; do saying dpkg-deb -x "$package" "$TMP/root" || return 1; done
+    for package in "$BUILD"/deb/*.deb; do
+        saying dpkg-deb -x "$package" "$TMP/root" || return 1
+    done
     [[ -x $TMP/root/usr/sbin/dfwd && -x $TMP/root/usr/sbin/dfw-api ]] || because "one is missing"
 }
 must "the packages have the programs" unpacks
