@@ -249,7 +249,9 @@ demo: ## show the main job on real packets, then open the console (in QEMU witho
 
 bench: all ## speed and memory, against no firewall, others and releases (root; ARGS=--help)
 	@selftests/bench/run $(ARGS)
-bench-tools: $(BENCH_TOOLS)
+bench-tools: $(BENCH_TOOLS) $(S)/bench/probe
+$(S)/bench/probe: selftests/support/probe.c
+	@mkdir -p $(@D) && $(CC) -O2 -o $@ $<
 
 ##@ Test
 .PHONY: test check check-long search kernels conformance sim fuzz lint format-console

@@ -2,7 +2,7 @@
 /*
  * Plays both ends of connections in one thread, so that no figure depends on the scheduler.
  *
- *     both_ends [-6] [-t THREADS] LOAD ROUNDS TIMES HOST...
+ *     both_ends [-6] [-w] [-t THREADS] LOAD ROUNDS TIMES HOST...
  *
  * A HOST names the network namespaces of its VMs: CLIENT,SERVER[,CLIENT,SERVER]... In pair N, the
  * client has the addresses 10.97.N.1 to 4, and the server 10.98.N.1 and 2. With -6 they are
@@ -10,6 +10,7 @@
  *
  * In each round, the hosts take turns. In a turn, each thread runs LOAD so many TIMES, each time on
  * a random pair. A round prints a line with the processor time of one run in ns, for each host.
+ * With -w it is the elapsed time, which includes that of other programs on the same processor.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -83,12 +84,13 @@ struct load {
 static struct {
 	const struct load *load;
 	int family;
+	clockid_t clock;
 	int nr_threads;
 	int rounds;
 	int times;
 	char **hosts;
 	int nr_hosts;
-} options = {.family = AF_INET, .nr_threads = 1};
+} options = {.family = AF_INET, .clock = CLOCK_THREAD_CPUTIME_ID, .nr_threads = 1};
 
 static struct player players[THREADS_MAX];
 static pthread_barrier_t barrier;
@@ -173,6 +175,12 @@ static void exchange(struct connection connection, size_t bytes)
 	carry(connection.server, connection.client, bytes);
 }
 
+static void send_unpaced(int sender)
+{
+	must(setsockopt(sender, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
+	must(setsockopt(sender, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
+}
+
 static void hang_up(struct connection connection)
 {
 	close(connection.client);
@@ -218,21 +226,31 @@ static void request(const struct pair *pair)
 	exchange(pair->open[random_below(pair->nr_open)], MESSAGE_BYTES);
 }
 
+static void stream(const struct pair *pair)
+{
+	const struct connection connection = pair->open[random_below(pair->nr_open)];
+
+	carry(connection.server, connection.client, BLOCK_BYTES);
+}
+
 static void download(const struct pair *pair)
 {
 	const struct connection connection = dial(pair, new_socket(SOCK_STREAM));
 
-	must(setsockopt(connection.server, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
-	/* Cubic does not pace. */
-	must(setsockopt(connection.server, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
+	send_unpaced(connection.server);
 	for (size_t bytes = 0; bytes < DOWNLOAD_BYTES; bytes += BLOCK_BYTES)
 		carry(connection.server, connection.client, BLOCK_BYTES);
 	hang_up(connection);
 }
 
 static const struct load loads[] = {
-	{"rising", rising},   {"scattered", scattered}, {"query", query},
-	{"request", request}, {"download", download},	{},
+	{"rising", rising},
+	{"scattered", scattered},
+	{"query", query},
+	{"request", request},
+	{"stream", stream},
+	{"download", download},
+	{},
 };
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
@@ -284,6 +302,10 @@ static void open_host(struct host *host, const char *spaces, int thread)
 		close(enter(strsep(&rest, ",")));
 		open_server(pair, address_of(SERVER_NET, number, thread + 1));
 	}
+	for (int i = 0; options.load->run == stream && i < host->nr_pairs; i++) {
+		open_connections(&host->pairs[i], 1);
+		send_unpaced(host->pairs[i].open[0].server);
+	}
 	if (options.load->run != request)
 		return;
 	for (int i = 0; i < host->nr_pairs; i++)
@@ -297,7 +319,7 @@ static double now_ns(void)
 {
 	struct timespec time;
 
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
+	clock_gettime(options.clock, &time);
 	return (double)time.tv_sec * 1e9 + (double)time.tv_nsec;
 }
 
@@ -371,9 +393,11 @@ static bool read_options(int argc, char **argv)
 {
 	int option;
 
-	while ((option = getopt(argc, argv, "6t:")) != -1) {
+	while ((option = getopt(argc, argv, "6wt:")) != -1) {
 		if (option == '6')
 			options.family = AF_INET6;
+		else if (option == 'w')
+			options.clock = CLOCK_MONOTONIC;
 		else if (option == 't')
 			options.nr_threads = atoi(optarg);
 		else
@@ -396,8 +420,9 @@ int main(int argc, char **argv)
 	struct rlimit files;
 
 	if (!read_options(argc, argv)) {
-		fputs("usage: both_ends [-6] [-t THREADS] rising|scattered|query|request|download "
-		      "ROUNDS TIMES CLIENT,SERVER...\n",
+		fputs("usage: both_ends [-6] [-w] [-t THREADS] "
+		      "rising|scattered|query|request|stream|download ROUNDS TIMES "
+		      "CLIENT,SERVER...\n",
 		      stderr);
 		return 2;
 	}

@@ -215,16 +215,18 @@ def rules_of(nr, proto="udp", port=UDP):
     return rules + [(None, proto, port)]
 
 
-def nft_set(host, rules):
+def nft_set(host, rules, ipv6=False):
     """Stateful nftables at its best: the rules are one set, so that their number matters little."""
-    members = ", ".join(f"{source or '0.0.0.0/0'} . {proto} . {port}"
-                        for source, proto, port in rules)
-    sh(f"ip netns exec {host.space} sysctl -qw net.bridge.bridge-nf-call-iptables=1")
+    ip, anybody, protocol = ("ip6", "::/0", "meta l4proto") if ipv6 else (
+        "ip", "0.0.0.0/0", "ip protocol")
+    members = ", ".join(f"{source or anybody} . {proto} . {port}" for source, proto, port in rules)
+    sh(f"ip netns exec {host.space} sysctl -qw net.bridge.bridge-nf-call-{ip}tables=1")
     sh(f"ip netns exec {host.space} nft -f -", f"""
 table inet fw {{
  chain forward {{ type filter hook forward priority 0; policy drop;
   ct state vmap {{ established : accept, related : accept, invalid : drop }}
-  ip saddr . ip protocol . th dport {{ {members} }} accept
+  {ip} saddr . {protocol} . th dport {{ {members} }} accept
+  {"meta l4proto ipv6-icmp accept" if ipv6 else ""}
  }}
 }}
 """)

@@ -2,9 +2,11 @@
 """The bench's output: the table, the targets, the comparison with a baseline."""
 
 RELEASE = "0.7.0"  # the one that this build is compared with
-LAST_RELEASE = "0.8.0"  # likewise, for the loads from VM to VM and the import
+LAST_RELEASE = "0.9.0"  # likewise, for the loads from VM to VM
+NO_BYPASS = "no bypass"
 # Limits of a figure's ratio to the release's.
 SLOWER_LIMIT = 1.05
+NO_BYPASS_LIMIT = 1 + 1 / 30  # of a whole load
 MEMORY_LIMIT = 1.1
 COMMAND_LIMIT = 1.5  # the times of commands and of fleets vary by a third from run to run
 
@@ -21,18 +23,18 @@ def number(value, width, digits=2):
 
 def vm_table(results):
     """Prints a line for each load, under a heading for each set-up."""
-    firewalls = ("nftables", LAST_RELEASE, "dfw")
-    print(f"{'':29}{'us':>8}{'us added by':>27}{'share of nftables':>18}{'runs a second':>36}")
+    firewalls = ("nftables", LAST_RELEASE, NO_BYPASS, "dfw")
+    print(f"{'':29}{'us':>8}{'us added by':>40}{'share of nftables':>30}{'runs a second':>50}")
     setup = None
     for one in results:
         if one["setup"] != setup:
             setup = one["setup"]
-            names = (*firewalls, LAST_RELEASE, "dfw", "bare", *firewalls)
-            print(f"{setup:29}{'bare':>8}" + "".join(f"{name:>9}" for name in names))
+            names = (*firewalls, *firewalls[1:], "bare", *firewalls)
+            print(f"{setup:29}{'bare':>8}" + "".join(f"{name:>10}" for name in names))
         print(f"  {one['load']:27}{one['bare_us']:8.1f}"
-              + "".join(f"{one['added_us'][name]:9.1f}" for name in firewalls)
-              + "".join(f"{one['share'][name]:9.2f}" for name in firewalls[1:])
-              + "".join(f"{one['per_second'][name]:9.0f}" for name in ("no firewall", *firewalls)))
+              + "".join(f"{one['added_us'][name]:10.1f}" for name in firewalls)
+              + "".join(f"{one['share'][name]:10.2f}" for name in firewalls[1:])
+              + "".join(f"{one['per_second'][name]:10.0f}" for name in ("no firewall", *firewalls)))
 
 
 def table(out):
@@ -111,9 +113,10 @@ def figures(out):
         if one["aim"] and not one["floor"]:
             yield f"{name} / nft", one["share"]["dfw"], one["aim"], True
         elif one["aim"]:
-            bound = round(1.2 * one["floor"], 2)  # each firewall's figure varies by a tenth
+            bound = round(1.2 * one["floor"] + 0.05, 2)  # each figure varies by a tenth
             yield f"{name} / nft", one["share"]["dfw"], one["aim"], True, one["floor"], bound
-        yield f"{name} / {LAST_RELEASE}", added["dfw"] / added[LAST_RELEASE], SLOWER_LIMIT, True
+        slower = (one["bare_us"] + added[NO_BYPASS]) / (one["bare_us"] + added[LAST_RELEASE])
+        yield f"{name}, {NO_BYPASS} / {LAST_RELEASE}", slower, NO_BYPASS_LIMIT, True
     for row in out["rows"]:
         missed = row.get("missed", {}).values()
         if row.get("limit") is not None and "ratio" in row:

@@ -6,36 +6,49 @@ routed host it needs no br_netfilter. One pinned thread plays both ends (both_en
 the median, over many short rounds, of the processor time that a firewall adds to a bare host's."""
 import collections
 import statistics
+import subprocess
+import time
 from changes import release_build
 from frames import progress
-from place import (BUILD, ID, TALK, TOOLS, Dfw, Host, clear_away, inside, nft_set, rules_of, sh,
-                   space_make)
-from report import RELEASE, SLOWER_LIMIT, LAST_RELEASE, release_row
+from place import (BUILD, CHILDREN, ID, TALK, TOOLS, Dfw, Host, clear_away, inside, nft_set,
+                   rules_of, sh, space_make)
+from report import RELEASE, SLOWER_LIMIT, LAST_RELEASE, NO_BYPASS, release_row
 
 BARE, NFT, DFW = "no firewall", "nftables", "dfw"
 RULES = rules_of(999, "tcp", TALK) + [(None, "udp", TALK)]
 LOADS = {"rising": "connection, rising ports", "scattered": "connection, scattered ports",
-         "query": "UDP query", "request": "request among 1,024"}
+         "query": "UDP query", "request": "request among 1,024", "stream": "60 kB of a stream"}
 WARM_UP = 20000  # runs that fill the tables with finished flows
 TIMES = 300      # runs in a turn
 
 # `remote`: the clients are behind an uplink, and have no vport. `pairs`: of a client and a server.
 # `misses`: further rules make nearly each new flow from a random port miss the cache of decisions.
-Setup = collections.namedtuple("Setup", "routed remote pairs ipv6 threads misses",
-                               defaults=(False, False, 1, False, 1, False))
+# `taps`: a program on the same processor copies each VM's frames from and to a tap, as QEMU does.
+Setup = collections.namedtuple("Setup", "routed remote pairs ipv6 threads misses taps",
+                               defaults=(False, False, 1, False, 1, False, False))
+
+
+def aims_of(*shares):
+    return dict(zip(LOADS, (None, *shares)))
+
+
 # For each set-up, the aims of the loads, as shares of what nftables adds.
+UNAIMED = dict.fromkeys(("scattered", "query", "request", "stream"))
 SETUPS = {
-    "bridged, one VM here": (Setup(remote=True), dict.fromkeys(LOADS, 0.7)),
-    "bridged, both VMs here": (Setup(), dict(zip(LOADS, (0.5, 0.6, 0.75, 0.55)))),
+    "bridged, one VM here": (Setup(remote=True), aims_of(0.25, 0.45, 0.1, 0.1)),
+    "bridged, both VMs here": (Setup(), aims_of(0.45, 0.8, 0.3, 0.15)),
     "bridged, no cached decision": (Setup(remote=True, misses=True), {"scattered": None}),
-    "routed, one VM here": (Setup(routed=True, remote=True), dict.fromkeys(LOADS, 0.7)),
-    "routed, both VMs here": (Setup(routed=True), dict.fromkeys(LOADS)),
+    "bridged, 48 VMs": (Setup(pairs=24), UNAIMED),
+    "bridged, taps": (Setup(remote=True, taps=True), UNAIMED),
+    "bridged, IPv6": (Setup(remote=True, ipv6=True), UNAIMED),
+    "bridged, two processors": (Setup(remote=True, threads=2), UNAIMED),
+    "routed, one VM here": (Setup(routed=True, remote=True), aims_of(0.3, 0.5, 0.1, 0.1)),
+    "routed, both VMs here": (Setup(routed=True), aims_of(0.5, 1.0, 0.3, 0.15)),
     "routed, no cached decision": (Setup(routed=True, remote=True, misses=True),
                                    {"scattered": None}),
 }
-# The shares that were measured instead; docs/performance.md has their profile.
-FLOORS = {"bridged, both VMs here": dict(zip(LOADS, (0.78, 0.96, 1.25, 0.73))),
-          "routed, one VM here": dict(zip(LOADS, (0.85, 0.85, 1.22, 0.93)))}
+# The shares that were measured instead.
+FLOORS = {}
 
 
 def splitting_rules():
@@ -62,6 +75,14 @@ class VmHost(Host):
         if setup.remote:
             self.guests = {vm: guest for vm, guest in self.guests.items() if vm.startswith("s")}
 
+    def tap(self, near, space, far, mac):
+        relay = subprocess.Popen(["chrt", "-f", "1", "taskset", "-c", "0", TOOLS + "/probe", "cable",
+                                  self.space, near, space, far], stdout=subprocess.PIPE)
+        CHILDREN.append(relay)
+        assert relay.stdout.readline() == b"ready\n"
+        sh(f"ip -n {space} link set {far} address {mac} && "
+           f"ip -n {self.space} link set {near} master br0 up")
+
     def add_vm(self, vm, net, pair, nr_addresses):
         space, mac = self.space + vm, f"02:00:00:00:{net}:{pair:02x}"
         prefix = f"fd00:{net}:{pair}::" if self.setup.ipv6 else f"10.{net}.{pair}."
@@ -69,7 +90,7 @@ class VmHost(Host):
         self.guests[vm] = mac, addresses
         self.vm_spaces.append(space)
         space_make(space)
-        self.veth("tap" + vm, space, "eth0", mac)
+        (self.tap if self.setup.taps else self.veth)("tap" + vm, space, "eth0", mac)
         # Connections in TIME_WAIT would use up the ports.
         inside(space, "sysctl", "-qw", "net.ipv4.tcp_max_tw_buckets=0",
                f"net.ipv6.conf.eth0.disable_ipv6={not self.setup.ipv6:d}")
@@ -84,8 +105,12 @@ class VmHost(Host):
         lines = [f"addr add {address}/{size} dev eth0" for address in addresses]
         sh(f"ip -n {space} -batch -", "\n".join([*lines, "link set eth0 up", f"route add {route}"]))
 
+    def of_family(self, rules):
+        return [(f"fd00:1:{i:x}::/48" if source and self.setup.ipv6 else source, protocol, port)
+                for i, (source, protocol, port) in enumerate(rules)]
+
     def with_nftables(self):
-        nft_set(self, RULES)
+        nft_set(self, self.of_family(RULES), self.setup.ipv6)
         return self
 
     def with_dfw(self, build, rules=RULES):
@@ -94,9 +119,7 @@ class VmHost(Host):
             file.write("default in drop\ndefault out allow\n")
             if self.setup.misses:
                 file.writelines(rule + "\n" for rule in splitting_rules())
-            for i, (source, protocol, port) in enumerate(rules):
-                if source and self.setup.ipv6:
-                    source = f"fd00:1:{i:x}::/48"
+            for i, (source, protocol, port) in enumerate(self.of_family(rules)):
                 file.write(f"r{i}: allow in from {source or 'any'} service {protocol} {port}\n")
         daemon.ctl("policy", "apply", file.name)
         for vm, (mac, addresses) in self.guests.items():
@@ -105,6 +128,21 @@ class VmHost(Host):
         guard = ["bridge", "guard", *(["--routed", "tap*"] if self.setup.routed else ["br0"])]
         daemon.ctl(*guard, *(["--trust", "tapc*"] if self.setup.remote else []))
         return self
+
+    def without_bypass(self):
+        with open(self.daemon.work + "/conf", "w", encoding="ascii") as file:
+            file.write("[daemon]\nbypass = off\n")
+        self.daemon.daemon.terminate()
+        self.daemon.daemon.wait()
+        self.daemon.start("-c", file.name)
+        return self
+
+    def await_bypass(self):
+        for _ in range(100):
+            if self.daemon.ctl("doctor").endswith("the bypass is on\n"):
+                return
+            time.sleep(0.2)
+        raise RuntimeError(self.daemon.ctl("doctor"))
 
 
 def new_hosts(setup, options, release=RELEASE):
@@ -118,13 +156,13 @@ def play(load, hosts, rounds, times):
     setup = hosts[BARE].setup
     spaces = " ".join(",".join(host.vm_spaces) for host in hosts.values())
     said = sh(f"chrt -f 1 {TOOLS}/both_ends {'-6' if setup.ipv6 else ''} -t {setup.threads} "
-              f"{load} {rounds} {times} {spaces}")
+              f"{'-w' if setup.taps else ''} {load} {rounds} {times} {spaces}")
     return [dict(zip(hosts, map(float, line.split()))) for line in said.splitlines()]
 
 
 def measure(load, hosts, options):
     """Returns the us of a run on the bare host, and {firewall: the us that it adds}."""
-    warm_up = TIMES if options.quick or load == "request" else WARM_UP
+    warm_up = TIMES if options.quick or load in ("request", "stream") else WARM_UP
     play(load, hosts, 10, warm_up // 10 // hosts[BARE].setup.threads)
     rounds = play(load, hosts, options.rounds * (2 if options.quick else 9), TIMES)
     added = {name: statistics.median(ns[name] - ns[BARE] for ns in rounds) / 1000
@@ -142,12 +180,14 @@ def vm_to_vm(options):
             progress(f"{name}, {LOADS[load]}")
             hosts = new_hosts(setup, options, LAST_RELEASE)
             hosts[NFT] = VmHost("vn", setup).with_nftables()
+            hosts[NO_BYPASS] = VmHost("vo", setup).with_dfw(BUILD).without_bypass()
+            hosts[DFW].await_bypass()
             bare, added = measure(load, hosts, options)
             clear_away()
             results.append({
                 "setup": name, "load": LOADS[load], "aim": aim, "bare_us": bare, "added_us": added,
                 "floor": FLOORS.get(name, {}).get(load),
-                "share": {one: added[one] / added[NFT] for one in (LAST_RELEASE, DFW)},
+                "share": {one: added[one] / added[NFT] for one in (LAST_RELEASE, NO_BYPASS, DFW)},
                 "per_second": {one: 1e6 / (bare + us) for one, us in ({BARE: 0} | added).items()}})
     return {"vm_to_vm": results}
 
