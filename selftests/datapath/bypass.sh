@@ -9,10 +9,6 @@ need_root
 
 doctor_says() { ctl doctor 2>&1 | tail -n 1 >"$TMP/out"; grep -Eq -- "$1" "$TMP/out"; }
 becomes() { until_true 60 doctor_says "$1" || because "$(cat "$TMP/out")"; }
-bypassed() {
-    bpftool -j map lookup pinned "$PINS/bypass_counts" key 0 0 0 0 |
-        jq '[.formatted.values[].value.bypassed] | add'
-}
 # send_by_bypass FROM ADDRESS: 20 MB arrive whole at VM 1, and some of their frames by the bypass
 send_by_bypass() {
     local before

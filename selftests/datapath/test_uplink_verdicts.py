@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 # SPDX-License-Identifier: GPL-2.0
 """No verdict and no counter depends on the way a packet takes: the conformance cases and random
-conversations, through the bridge alone and through XDP at the driver."""
+conversations, through the bridge alone, and through XDP at the driver and the bypass."""
 import itertools, json, os, subprocess, sys, tempfile
 HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "../.."))
@@ -69,5 +69,9 @@ with tempfile.TemporaryDirectory(prefix="dfw-verdicts.") as work:
 ways = got["native"]["ways"]
 print(f"# {len(got['none']['results'])} cases; XDP has dropped {ways.get('up0 xdp dropped', 0)}")
 it("XDP drops frames", "" if ways.get("up0 xdp dropped", 0) > 100 else f"{ways}")
-it("XDP: the same verdicts and counters", differences(got["none"], got["native"]))
+bypassed = [got[mode]["ways"]["bypassed"] for mode in MODES]
+print(f"# {bypassed[1]} frames have taken the bypass")
+it("frames take the bypass only with the uplink",
+   "" if bypassed[0] == 0 and bypassed[1] > 100 else f"{bypassed}")
+it("XDP and the bypass: the same verdicts and counters", differences(got["none"], got["native"]))
 sys.exit(failed)

@@ -426,6 +426,12 @@ generation() {
     { ctl -j status || (($? == 1)); } | jq -r .generation | as_number
 }
 
+# Prints the number of frames that have taken the bypass.
+bypassed() {
+    bpftool -j map lookup pinned "$PINS/bypass_counts" key 0 0 0 0 |
+        jq '[.formatted.values[].value.bypassed] | add'
+}
+
 # dropped VPORT REASON: prints the number of dropped packets, of both directions
 dropped() {
     ctl -j stats "$1" |

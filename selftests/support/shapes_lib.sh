@@ -13,26 +13,27 @@
 #   needs     functions has_X. The shape is skipped if one fails
 #   verdicts  whether dfw can filter there; if not, the vports must be listed as open
 #   guard     the kind of guard that works there; no: the command is refused
+#   bypass    whether it is on at all devices
 SHAPES='
-name      | needs       | verdicts | guard       | title
-bridge    |             | yes      | bridge      | Linux bridge
-vlans     | vlans bonds | yes      | bridge      | VLAN-aware bridge on a bond, with a trunk
-on_vlan   | vlans bonds | yes      | bridge      | bridge on a VLAN device of a bond
-proxmox   |             | yes      | bridge      | Proxmox VE with fwbr, fwln and fwpr
-nat       |             | yes      | bridge      | NAT network
-hairpin   | netfilter   | yes      | bridge      | NAT network with hairpin mode
-routed    |             | yes      | routed      | routed, with proxy ARP
-vxlan     |             | yes      | bridge      | VXLAN with neigh_suppress
-evpn      | frr         | yes      | bridge      | EVPN by FRR, with neigh_suppress
-ovs       | ovs_kernel  | yes      | openvswitch | Open vSwitch, kernel datapath
-ovs_fwbr  | ovs_kernel  | yes      | openvswitch | Proxmox VE on Open vSwitch
-ovs_user  | ovs         | no       | no          | Open vSwitch, user-space datapath
-macvtap   | macvtap     | yes      | no          | macvtap
-firewall  | netfilter   | yes      | bridge      | host firewall with br_netfilter
-shaper    | ifb         | yes      | bridge      | ingress qdisc with a shaper on an ifb
-mirror    |             | yes      | bridge      | mirror of a VM
-program   | tcx         | yes      | bridge      | another tcx program that was there first
-servers   | dnsmasq     | yes      | bridge      | DHCP server and nested guest in a VM
+name      | needs       | verdicts | guard       | bypass | title
+bridge    |             | yes      | bridge      | yes    | Linux bridge
+vlans     | vlans bonds | yes      | bridge      | yes    | VLAN-aware bridge on a bond, with a trunk
+on_vlan   | vlans bonds | yes      | bridge      | yes    | bridge on a VLAN device of a bond
+proxmox   |             | yes      | bridge      | no     | Proxmox VE with fwbr, fwln and fwpr
+nat       |             | yes      | bridge      | yes    | NAT network
+hairpin   | netfilter   | yes      | bridge      | no     | NAT network with hairpin mode
+routed    |             | yes      | routed      | yes    | routed, with proxy ARP
+vxlan     |             | yes      | bridge      | yes    | VXLAN with neigh_suppress
+evpn      | frr         | yes      | bridge      | yes    | EVPN by FRR, with neigh_suppress
+ovs       | ovs_kernel  | yes      | openvswitch | no     | Open vSwitch, kernel datapath
+ovs_fwbr  | ovs_kernel  | yes      | openvswitch | no     | Proxmox VE on Open vSwitch
+ovs_user  | ovs         | no       | no          | no     | Open vSwitch, user-space datapath
+macvtap   | macvtap     | yes      | no          | no     | macvtap
+firewall  | netfilter   | yes      | bridge      | no     | host firewall with br_netfilter
+shaper    | ifb         | yes      | bridge      | no     | ingress qdisc with a shaper on an ifb
+mirror    |             | yes      | bridge      | no     | mirror of a VM
+program   | tcx         | yes      | bridge      | no     | another tcx program that was there first
+servers   | dnsmasq     | yes      | bridge      | yes    | DHCP server and nested guest in a VM
 '
 
 POLICY='default in drop
@@ -618,6 +619,26 @@ check_never_filtered() {
         did vport del vm3 && until_true 30 third open
 }
 
+bypass_line() { ctl doctor | tail -n 1 | tee "$TMP/bypass"; }
+bypass_says() { bypass_line | grep -Eq "$1"; }
+takes_bypass() {
+    local before
+    before=$(bypassed)
+    filters && (($(bypassed) > before))
+}
+check_bypass() {
+    local is_added=
+    if [[ $1 == no ]]; then
+        until_true 60 bypass_says "off at" || because "$(cat "$TMP/bypass")"
+        return
+    fi
+    until_true 60 bypass_says "is on$|without tcx" || because "$(cat "$TMP/bypass")" || return 1
+    ! grep -q "without tcx" "$TMP/bypass" || { is_added=yes && did uplink add "$UPLINK"; }
+    until_true 60 bypass_says "is on$" && until_true 120 takes_bypass ||
+        because "$FAIL_REASON $(bypass_line)" || return 1
+    [[ -z $is_added ]] || did uplink del "$UPLINK"
+}
+
 check_uplink() { did uplink add "$UPLINK" && filters; }
 
 check_opened() { did bridge open "${GUARD[@]:2}" && third open && names '[["tap3", false]]'; }
@@ -661,7 +682,7 @@ shapes_begin() {
 }
 
 check_shape() {
-    local name=$1 verdicts=$2 guard=$3 title=$4
+    local name=$1 verdicts=$2 guard=$3 title=$4 bypass=$5
     if [[ $verdicts == no ]]; then
         it "$title: the vports are listed as open" check_open
     else
@@ -677,6 +698,7 @@ check_shape() {
     else
         it "$title: the guard blocks a device without a vport" check_guard "$guard"
     fi
+    it "$title: the bypass is on everywhere: $bypass" check_bypass "$bypass"
     [[ $(type -t "also_$name") != function ]] || it "$title: its own needs" "also_$name"
     [[ $verdicts == no ]] || it "$title: an uplink changes no verdict" check_uplink
     [[ $guard == no ]] || it "$title: without the guard that device is open again" check_opened
@@ -696,11 +718,11 @@ run_shape() {
 
 # each_shape FUNCTION: calls it with the columns of each row that DFW_SHAPES names, or of all rows
 each_shape() {
-    local names name row needs verdicts guard title
+    local names name row needs verdicts guard bypass title
     names=${DFW_SHAPES:-$(sed '1,2d; s/|.*//' <<<"$SHAPES")}
     for name in ${names//,/ }; do
         row=$(grep "^$name *|" <<<"$SHAPES") || { echo "not ok - no shape $name" && exit 1; }
-        IFS='|' read -r _ needs verdicts guard title <<<"$row"
-        "$1" "$name" "$needs" "${verdicts// /}" "${guard// /}" "${title# }"
+        IFS='|' read -r _ needs verdicts guard bypass title <<<"$row"
+        "$1" "$name" "$needs" "${verdicts// /}" "${guard// /}" "${title# }" "${bypass// /}"
     done
 }

@@ -46,7 +46,7 @@ clang-19 -g -O2 -target bpf -I"/usr/include/$(gcc -print-multiarch)" -c "$TMP/ot
 
 export DFW_BUILD=$BUILD
 PROGRAMS=(bash bpftool bridge ethtool gojq ip mountpoint nc nsenter ping sysctl tc xdp-loader)
-MODULES=(8021q bridge cls_bpf sch_ingress veth)
+MODULES=(8021q bridge cls_bpf nf_tables sch_ingress veth)
 "$GUEST" image "$TMP/image" "$HERE/support/qemu/uplink61.guest" "${PROGRAMS[@]/#/-p}" \
     "${MODULES[@]/#/-m}" -f "$HERE/support/lib.sh:/dfw/selftests/support/lib.sh" \
     -f "$TMP/other.o:/dfw/other.o" -f "$TMP/alone:/dfw/alone" -f "$DISPATCHER:$DISPATCHER" \

@@ -44,4 +44,8 @@ def ways():
     for place in json.loads(dfw.ctl_run("-j", "uplink", "list", "--counters").stdout):
         for w in place["outcomes"]:
             out[f"{place['uplink']} {place['hook']} {w['outcome']}"] = w["frames"]
+    counts = sh(f"bpftool -j map lookup pinned /sys/fs/bpf/dfw/{dfw.INSTANCE}/bypass_counts"
+                " key 0 0 0 0")
+    out["bypassed"] = sum(cpu["value"]["bypassed"]
+                          for cpu in json.loads(counts)["formatted"]["values"])
     return out
