@@ -129,8 +129,8 @@ bool seals_have(const struct seals *seals, const struct digest *name);
 /* Takes ownership of the entry. Returns 1 if it was added; 0 if the set has it already, or a
  * checkpoint has discarded it; or -E2BIG if the set is full. */
 int entries_add(struct entries *set, struct log_entry *entry, int64_t now);
-/* Whether entries_add() would find room for the entry. A full log still takes the inventory, blocks,
- * quarantines, policies, and whatever removes or revokes something. */
+/* Whether entries_add() would find room for the entry. A full log still takes the inventory,
+ * blocks, quarantines, policies, and whatever removes or revokes something. */
 bool entries_have_space(const struct entries *set, const struct log_entry *entry);
 /* Returns how much of the log's limits on entries or bytes is used, whichever is more. */
 unsigned int entries_percent_used(const struct entries *set);

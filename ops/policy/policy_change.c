@@ -274,8 +274,8 @@ static void expect_no_other_parts(struct arena *arena, const struct policy *own,
 			policy_change_expect(arena, change, arena_strdup(arena, (*tier)->name));
 }
 
-/* Adds the word after each "tier" of a text, which is far quicker than parsing it. A word that names
- * no tier does no harm. Returns false if only the parser can tell. */
+/* Adds the word after each "tier" of a text, which is far quicker than parsing it. A word that
+ * names no tier does no harm. Returns false if only the parser can tell. */
 static bool find_tier_names(struct arena *arena, const char *text, struct string_list *names)
 {
 	if (policy_text_is_json(text))

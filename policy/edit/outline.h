@@ -39,7 +39,7 @@ struct outline_item {
 	const char *trail;   /* its separator, and a comment or newline right after it */
 	const char *words;   /* the tokens of `body`, with one space after each */
 	const char *name;    /* nullptr: it has none */
-	/* The same in all versions, and unique in one: "tier app/web". Without a name, its words. */
+	/* Equal in all versions, and unique in one: "tier app/web". Without a name, its words. */
 	const char *key;
 	size_t column;	       /* from 1, where a body of several lines begins; 0 for one line */
 	size_t nr_repetitions; /* later items that would have this key */

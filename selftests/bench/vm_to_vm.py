@@ -76,8 +76,8 @@ class VmHost(Host):
             self.guests = {vm: guest for vm, guest in self.guests.items() if vm.startswith("s")}
 
     def tap(self, near, space, far, mac):
-        relay = subprocess.Popen(["chrt", "-f", "1", "taskset", "-c", "0", TOOLS + "/probe", "cable",
-                                  self.space, near, space, far], stdout=subprocess.PIPE)
+        relay = subprocess.Popen(["chrt", "-f", "1", "taskset", "-c", "0", TOOLS + "/probe",
+                                  "cable", self.space, near, space, far], stdout=subprocess.PIPE)
         CHILDREN.append(relay)
         assert relay.stdout.readline() == b"ready\n"
         sh(f"ip -n {space} link set {far} address {mac} && "

@@ -376,8 +376,8 @@ static void test_full_log(void)
 	}
 }
 
-/* Leaves a tenth of a long list, beside an absent host of this or the previous release. Returns the number
- * of restatements that follow. */
+/* Leaves a tenth of a long list, beside an absent host of this or the previous release. Returns
+ * the number of restatements that follow. */
 static size_t restatements_beside(bool is_current)
 {
 	size_t nr = 0;

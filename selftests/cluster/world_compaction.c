@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Refreshes a blocklist as a feed does, while hosts are away or cut off, and checks that the cluster
- * log stays in proportion to the list. h0 and h1 are operator hosts. */
+/* Refreshes a blocklist as a feed does, while hosts are away or cut off, and checks that the
+ * cluster log stays in proportion to the list. h0 and h1 are operator hosts. */
 #include "ops/rpc/operation.h"
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"

@@ -17,7 +17,7 @@
 SHAPES='
 name      | needs       | verdicts | guard       | bypass | title
 bridge    |             | yes      | bridge      | yes    | Linux bridge
-vlans     | vlans bonds | yes      | bridge      | yes    | VLAN-aware bridge on a bond, with a trunk
+vlans     | vlans bonds | yes      | bridge      | yes    | VLAN-aware bridge on a bond, and a trunk
 on_vlan   | vlans bonds | yes      | bridge      | yes    | bridge on a VLAN device of a bond
 proxmox   |             | yes      | bridge      | no     | Proxmox VE with fwbr, fwln and fwpr
 nat       |             | yes      | bridge      | yes    | NAT network

@@ -16,8 +16,8 @@ ovs_fetch || skip_all "cannot fetch Open vSwitch"
 cc -O1 -o "$TMP/probe" "$HERE/support/probe.c" || exit 1
 echo "${DFW_SHAPES:-}" >"$TMP/chosen"
 
-PROGRAMS=(bash bpftool bridge ethtool gojq ip mountpoint nft nsenter setpriv sysctl tc "$DFWD" "$DFWCTL"
-    "$TMP/probe" "$BUILD/dfw-follow" "$OVS"/ovs*)
+PROGRAMS=(bash bpftool bridge ethtool gojq ip mountpoint nft nsenter setpriv sysctl tc "$DFWD"
+    "$DFWCTL" "$TMP/probe" "$BUILD/dfw-follow" "$OVS"/ovs*)
 MODULES=(8021q act_mirred act_police bonding br_netfilter cls_bpf cls_u32 ifb macvtap nft_chain_nat
     nft_ct nft_fwd_netdev nft_masq nft_meta_bridge nft_nat nft_reject_inet openvswitch sch_htb
     cls_basic sch_ingress sch_tbf tun veth vrf vxlan)

@@ -229,7 +229,7 @@ static bool is_restated(const struct fact_index *index, const struct fact *fact)
 	return false;
 }
 
-/* Migrates the entries that release 0.8 has left. They are signed, so sync.db cannot rewrite them. */
+/* Migrates the entries of release 0.8. They are signed, so sync.db cannot rewrite them. */
 static void restate_old_entries(struct syncd *d)
 {
 	_cleanup_(survey_free) struct host_survey hosts = survey_hosts(d);
