@@ -31,6 +31,8 @@ says() {
     ctl_on "${1:0:1}" "${arguments[@]}" >said 2>&1 || because "$(cat said)" || return 1
     printf '%s\t%s\n' "$PAGE" "${1#*# }" >>"${DFW_TYPED:-/dev/null}"
     { echo "$1" && cat said; } | sed 's/^/    /' >>"$TRANSCRIPT"
+    # The tutorial tells of these lines in its text: no VM has been added yet.
+    [[ $1 != *"policy apply"* ]] || sed -i '/^note: /d; /^warning: .*assert /d' said
     [[ -z $(shown "$1") || $(shape <said) == "$(shown "$1" | shape)" ]] ||
         because "dfwctl says: $(cat said)"
 }
