@@ -13,7 +13,7 @@ cc -O1 -o "$PROBE" "$HERE/support/probe.c" || exit 1
 OVS= # fetching it takes too long here
 
 in_guide() {
-    grep -Eq "^\| $5 +\| $3 +\| yes +\| $4 +\| $6 +\|" "$ROOT/docs/reference/host-networks.md" ||
+    grep -Eq "^\| $5 +\| $3 +\| $4 +\| $6 +\|" "$ROOT/docs/reference/host-networks.md" ||
         MISSING+=("$5")
 }
 guide_is_true() {
