@@ -273,16 +273,3 @@ void copies_mark(const struct vport_task *task, struct vport_update *settings)
 		settings->vm_id = arena_printf(arena, "%.53s%c" REHEARSAL_SUFFIX, settings->vm_id,
 					       VM_ID_OF_COPY);
 }
-
-int copies_close(const struct vport_task *task)
-{
-	const struct follow *follow = task->pass->follow;
-	const int r = vport_task_close(task);
-	/* The follower opens it if the original turns out to have ended, so it may start. */
-	const bool may_open = task->nic->duplicate_since && follow->one_guest && !follow->hook_only;
-
-	if (r < 0)
-		return r;
-	return fail(may_open ? -ECANCELED : -EINVAL, "%s; its vport is in quarantine",
-		    task->nic->closed_for);
-}

@@ -293,6 +293,20 @@ static int close_replaced(const struct vport_task *task)
 		    launcher_vm(task));
 }
 
+/* Closes the vport of a NIC that has `closed_for`. Returns fail(), as vport_task_write(). */
+static int close_copy(const struct vport_task *task)
+{
+	const struct follow *follow = task->pass->follow;
+	const int r = vport_task_close(task);
+	/* The follower opens it if the original turns out to have ended, so it may start. */
+	const bool may_open = task->nic->duplicate_since && follow->one_guest && !follow->hook_only;
+
+	if (r < 0)
+		return r;
+	return fail(may_open ? -ECANCELED : -EINVAL, "%s; its vport is in quarantine",
+		    task->nic->closed_for);
+}
+
 /* Writes the vport, in quarantine if the NIC must not have its MAC or lacks its rules. */
 static int check_and_write(struct vport_task *task, const struct vport_info *own)
 {
@@ -305,7 +319,7 @@ static int check_and_write(struct vport_task *task, const struct vport_info *own
 		return close_replaced(task);
 	if (task->nic->closed_for) {
 		take_mac_from_stopped_nic(task);
-		return copies_close(task);
+		return close_copy(task);
 	}
 	if (wanted.standby_for && launcher_must_be_closed(task))
 		return vport_task_close(task);

@@ -1,7 +1,24 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the vports that exist, and finds them by name, MAC and id. */
+#include <net/if.h>
+
 #include "ops/cluster/migration_records.h"
 #include "follow/core/vports.h"
+
+bool device_is_found_by_mac(const char *dev)
+{
+	struct vport_spec spec = {.nr_macs = 1};
+
+	snprintf(spec.dev, sizeof(spec.dev), "%s", string_or(dev, ""));
+	return !spec_names_device(&spec);
+}
+
+bool nic_runs_here(const struct nic *nic)
+{
+	const char *dev = nic->wanted.settings.dev;
+
+	return nic->wanted.place == GUEST_RUNS_HERE || (has_text(dev) && if_nametoindex(dev));
+}
 
 const char *existing_tag(const struct vport_info *vport, const char *key)
 {

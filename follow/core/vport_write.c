@@ -9,14 +9,6 @@
 #include "libdfw/model/vports/packed_tags.h"
 #include "follow/core/vports.h"
 
-bool device_is_found_by_mac(const char *dev)
-{
-	struct vport_spec spec = {.nr_macs = 1};
-
-	snprintf(spec.dev, sizeof(spec.dev), "%s", string_or(dev, ""));
-	return !spec_names_device(&spec);
-}
-
 static void remove_tag(struct string_map *tags, const char *key)
 {
 	size_t kept = 0;

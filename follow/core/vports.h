@@ -8,11 +8,8 @@
  * vports.c lists the NICs, nic.c decides for each whether this host needs its vport, and
  * vport_write.c sends the differences to dfwd. */
 
-#include <net/if.h>
-
 #include "libdfw/model/vports/vport.h"
 #include "follow/core/loop.h"
-#include "follow/core/values.h"
 #include "policy/identity_tags.h"
 
 /* ---- The vports that exist ------------------------------------------------------------------- */
@@ -90,6 +87,10 @@ struct vport_task {
 
 /* ---- vport_index.c --------------------------------------------------------------------------- */
 
+/* Whether dfwd ignores this name, and finds the device by its MAC, as with libvirt's "vnet0". */
+bool device_is_found_by_mac(const char *dev);
+/* Whether the platform says so, or the NIC's device is here. */
+bool nic_runs_here(const struct nic *nic);
 struct vport_index *vport_index_new(const struct follow *follow);
 void vport_index_free(struct vport_index *index);
 /* The vport must be allocated from the index's arena. */
@@ -132,8 +133,6 @@ bool existing_is_foreign(const struct vport_index *index, const struct vport_inf
 void copies_assign(struct vport_pass *pass);
 /* Gives the settings of a copy its tags and the id of its VM. */
 void copies_mark(const struct vport_task *task, struct vport_update *settings);
-/* Closes the vport of a NIC that has `closed_for`. Returns fail(), as vport_task_write(). */
-[[nodiscard]] int copies_close(const struct vport_task *task);
 
 /* ---- clusters.c ------------------------------------------------------------------------------ */
 
@@ -232,8 +231,6 @@ int nic_propose(struct vport_pass *pass, const struct nic *nic);
 
 /* ---- vport_write.c --------------------------------------------------------------------------- */
 
-/* Whether dfwd ignores this name, and finds the device by its MAC, as with libvirt's "vnet0". */
-bool device_is_found_by_mac(const char *dev);
 /* Adds or changes the task's vport. If dfwd refuses, retries without optional addresses, and
  * finally quarantines the vport. Returns 0, or fail() with dfwd's first error. -ECANCELED means
  * that the vport works, but without its addresses. */
@@ -264,13 +261,6 @@ int vport_task_stalls(const struct vport_task *task, int r);
 /* ---- nic.c ----------------------------------------------------------------------------------- */
 
 #define VPORT_NOT_NEEDED 1
-
-static inline bool nic_runs_here(const struct nic *nic)
-{
-	const char *dev = nic->wanted.settings.dev;
-
-	return nic->wanted.place == GUEST_RUNS_HERE || (has_text(dev) && if_nametoindex(dev));
-}
 
 /* Returns the requested name if it is free, or else the first free one with a suffix. */
 const char *vport_task_choose_name(const struct vport_task *task);
