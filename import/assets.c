@@ -4,6 +4,7 @@
 #include <ctype.h>
 
 #include "import/assets.h"
+#include "import/asset_cells.h"
 #include "import/nsx/spelling.h"
 #include "import/rvtools.h"
 #include "import/vport_rows.h"
@@ -59,40 +60,6 @@ static __attribute__((format(printf, 2, 3))) int refuse_row(const struct asset_r
 
 /* ---- Cells ----------------------------------------------------------------------------------- */
 
-static int folded(char character)
-{
-	return character == ' ' ? '_' : tolower((unsigned char)character);
-}
-
-/* If the path begins with the member's name, returns the rest of the path; otherwise NULL. */
-static const char *path_after(const char *path, const char *member)
-{
-	for (; *member; member++, path++)
-		if (folded(*path) != folded(*member))
-			return NULL;
-	if (*path == '.' && path[1])
-		return path + 1;
-	return *path ? NULL : path;
-}
-
-static json_t *find_cell(json_t *cells, const char *column)
-{
-	const char *header;
-	json_t *cell;
-
-	json_object_foreach (cells, header, cell)
-		if (streq(path_after(column, header), ""))
-			return cell;
-	return nullptr;
-}
-
-const char *asset_cell_text(json_t *cells, const char *column)
-{
-	const char *text = json_string_value(find_cell(cells, column));
-
-	return text && text[0] ? text : nullptr;
-}
-
 /* The values of one column in one row. */
 struct asset_cell {
 	const char *column;
@@ -134,7 +101,7 @@ static int follow_member(struct asset_reader *reader, json_t *object, const char
 	json_t *member;
 
 	json_object_foreach (object, key, member) {
-		const char *rest = path_after(path, key);
+		const char *rest = asset_path_after(path, key);
 
 		/* The column "app" is not on the way to the column "app.kubernetes.io/name". */
 		if (!rest || (*rest && json_is_string(member)))
@@ -152,7 +119,7 @@ static int follow_member(struct asset_reader *reader, json_t *object, const char
 		if (json_object_size(member) > 1 || json_object_size(json_array_get(member, 0)) > 1)
 			string_set_add(&reader->used_in_part, chosen);
 	}
-	return follow_path(reader, member, path_after(path, chosen), cell);
+	return follow_path(reader, member, asset_path_after(path, chosen), cell);
 }
 
 static int follow_path(struct asset_reader *reader, json_t *value, const char *path,
@@ -223,14 +190,6 @@ static struct string_list split_values(struct arena *arena, const struct string_
 }
 
 /* ---- Addresses ------------------------------------------------------------------------------- */
-
-bool asset_address_is_usable(const char *text)
-{
-	struct dfw_addr address;
-
-	return addr_parse(text, &address) == 0 && addr_is_unicast(&address) &&
-	       !addr_is_link_local6(&address) && !begins_with(text, "169.254.");
-}
 
 /* An inventory writes the address of an interface with its subnet's length. */
 static int take_asset_address(const struct asset_reader *reader, const char *text,
@@ -367,7 +326,7 @@ static int read_whole_tags(struct asset_reader *reader, const char *column, json
 
 static bool is_column(const char *name, const char *member)
 {
-	const char *rest = name ? path_after(name, member) : NULL;
+	const char *rest = name ? asset_path_after(name, member) : NULL;
 
 	return rest && !*rest;
 }
@@ -450,7 +409,7 @@ static int read_plain_columns(struct asset_reader *reader, const struct string_l
 		int r;
 
 		list_for_each (column, wanted)
-			if (path_after(*column, key))
+			if (asset_path_after(*column, key))
 				is_wanted = true;
 		if (is_wanted)
 			continue;
@@ -476,12 +435,12 @@ static int read_unnamed_columns(struct asset_reader *reader, const struct string
 static void describe_netbox_row(struct arena *arena, json_t *cells, struct asset *asset)
 {
 	static const char *const signs[] = {"status", "url", "primary_ip", "primary_ip4"};
-	const json_t *id = find_cell(cells, "id");
+	const json_t *id = asset_find_cell(cells, "id");
 	const long long serial = json_is_string(id) ? strtoll(json_string_value(id), nullptr, 10)
 						    : json_integer_value(id);
 
 	for (size_t i = 0; serial > 0 && !asset->id && i < ARRAY_SIZE(signs); i++) {
-		if (!find_cell(cells, signs[i]))
+		if (!asset_find_cell(cells, signs[i]))
 			continue;
 		asset->source = SOURCE_NETBOX;
 		asset->id = arena_printf(arena, SOURCE_NETBOX "/%lld", serial);

@@ -67,10 +67,4 @@ int assets_read(struct arena *arena, const char *file, const char *text, size_t 
 /* Returns the text that best tells the asset from others of its name. */
 const char *asset_identity(const struct asset *asset);
 
-/* For the readers of formats: returns a text cell, by its header in any case. NULL if it is missing
- * or empty. */
-const char *asset_cell_text(json_t *cells, const char *column);
-/* Whether an address that a hypervisor reports is one by which other machines reach the VM. */
-bool asset_address_is_usable(const char *text);
-
 #endif

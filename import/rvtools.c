@@ -3,6 +3,7 @@
 #include "import/rvtools.h"
 #include "common/base/addr.h"
 #include "common/base/util.h"
+#include "import/asset_cells.h"
 #include "import/nsx/spelling.h"
 #include "libdfw/model/vports/tag_syntax.h"
 

@@ -2,6 +2,7 @@
 /* Turns the vports of another cluster into the rows of an ordinary inventory. */
 #include "import/vport_rows.h"
 #include "common/base/json.h"
+#include "import/asset_cells.h"
 #include "libdfw/model/vports/vm.h"
 #include "policy/identity_tags.h"
 #include "policy/language/model.h"

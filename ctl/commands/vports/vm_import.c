@@ -8,6 +8,7 @@
 #include "ctl/commands/vports/machine.h"
 #include "common/base/hash_table.h"
 #include "ctl/commands/vports/inventory_file.h"
+#include "import/asset_cells.h"
 #include "import/machine_rows.h"
 #include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/identity.h"
