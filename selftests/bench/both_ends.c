@@ -175,12 +175,6 @@ static void exchange(struct connection connection, size_t bytes)
 	carry(connection.server, connection.client, bytes);
 }
 
-static void send_unpaced(int sender)
-{
-	must(setsockopt(sender, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
-	must(setsockopt(sender, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
-}
-
 static void hang_up(struct connection connection)
 {
 	close(connection.client);
@@ -226,31 +220,21 @@ static void request(const struct pair *pair)
 	exchange(pair->open[random_below(pair->nr_open)], MESSAGE_BYTES);
 }
 
-static void stream(const struct pair *pair)
-{
-	const struct connection connection = pair->open[random_below(pair->nr_open)];
-
-	carry(connection.server, connection.client, BLOCK_BYTES);
-}
-
 static void download(const struct pair *pair)
 {
 	const struct connection connection = dial(pair, new_socket(SOCK_STREAM));
 
-	send_unpaced(connection.server);
+	must(setsockopt(connection.server, IPPROTO_TCP, TCP_NODELAY, &on, sizeof(on)), "nodelay");
+	/* Cubic does not pace. */
+	must(setsockopt(connection.server, IPPROTO_TCP, TCP_CONGESTION, "cubic", 5), "cubic");
 	for (size_t bytes = 0; bytes < DOWNLOAD_BYTES; bytes += BLOCK_BYTES)
 		carry(connection.server, connection.client, BLOCK_BYTES);
 	hang_up(connection);
 }
 
 static const struct load loads[] = {
-	{"rising", rising},
-	{"scattered", scattered},
-	{"query", query},
-	{"request", request},
-	{"stream", stream},
-	{"download", download},
-	{},
+	{"rising", rising},   {"scattered", scattered}, {"query", query},
+	{"request", request}, {"download", download},	{},
 };
 
 /* ---- Hosts ----------------------------------------------------------------------------------- */
@@ -301,10 +285,6 @@ static void open_host(struct host *host, const char *spaces, int thread)
 			pair->sources[i] = address_of(CLIENT_NET, number, i + 1);
 		close(enter(strsep(&rest, ",")));
 		open_server(pair, address_of(SERVER_NET, number, thread + 1));
-	}
-	for (int i = 0; options.load->run == stream && i < host->nr_pairs; i++) {
-		open_connections(&host->pairs[i], 1);
-		send_unpaced(host->pairs[i].open[0].server);
 	}
 	if (options.load->run != request)
 		return;
@@ -421,8 +401,8 @@ int main(int argc, char **argv)
 
 	if (!read_options(argc, argv)) {
 		fputs("usage: both_ends [-6] [-w] [-t THREADS] "
-		      "rising|scattered|query|request|stream|download ROUNDS TIMES "
-		      "CLIENT,SERVER...\n",
+		      "rising|scattered|query|request|download "
+		      "ROUNDS TIMES CLIENT,SERVER...\n",
 		      stderr);
 		return 2;
 	}

@@ -217,7 +217,7 @@ def rules_of(nr, proto="udp", port=UDP):
 
 def nft_set(host, rules, ipv6=False):
     """Stateful nftables at its best: the rules are one set, so that their number matters little."""
-    ip, anybody, protocol = ("ip6", "::/0", "meta l4proto") if ipv6 else (
+    ip, anybody, protocol = ("ip6", "::/0", "ip6 nexthdr") if ipv6 else (
         "ip", "0.0.0.0/0", "ip protocol")
     members = ", ".join(f"{source or anybody} . {proto} . {port}" for source, proto, port in rules)
     sh(f"ip netns exec {host.space} sysctl -qw net.bridge.bridge-nf-call-{ip}tables=1")
@@ -226,7 +226,7 @@ table inet fw {{
  chain forward {{ type filter hook forward priority 0; policy drop;
   ct state vmap {{ established : accept, related : accept, invalid : drop }}
   {ip} saddr . {protocol} . th dport {{ {members} }} accept
-  {"meta l4proto ipv6-icmp accept" if ipv6 else ""}
+  {"ip6 nexthdr ipv6-icmp accept" if ipv6 else ""}
  }}
 }}
 """)

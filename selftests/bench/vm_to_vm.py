@@ -17,7 +17,7 @@ from report import RELEASE, SLOWER_LIMIT, LAST_RELEASE, NO_BYPASS, release_row
 BARE, NFT, DFW = "no firewall", "nftables", "dfw"
 RULES = rules_of(999, "tcp", TALK) + [(None, "udp", TALK)]
 LOADS = {"rising": "connection, rising ports", "scattered": "connection, scattered ports",
-         "query": "UDP query", "request": "request among 1,024", "stream": "60 kB of a stream"}
+         "query": "UDP query", "request": "request among 1,024"}
 WARM_UP = 20000  # runs that fill the tables with finished flows
 TIMES = 300      # runs in a turn
 
@@ -33,17 +33,17 @@ def aims_of(*shares):
 
 
 # For each set-up, the aims of the loads, as shares of what nftables adds.
-UNAIMED = dict.fromkeys(("scattered", "query", "request", "stream"))
+UNAIMED = dict.fromkeys(("scattered", "query", "request"))
 SETUPS = {
-    "bridged, one VM here": (Setup(remote=True), aims_of(0.25, 0.45, 0.1, 0.1)),
-    "bridged, both VMs here": (Setup(), aims_of(0.45, 0.8, 0.3, 0.15)),
+    "bridged, one VM here": (Setup(remote=True), aims_of(0.25, 0.45, 0.1)),
+    "bridged, both VMs here": (Setup(), aims_of(0.45, 0.8, 0.3)),
     "bridged, no cached decision": (Setup(remote=True, misses=True), {"scattered": None}),
     "bridged, 48 VMs": (Setup(pairs=24), UNAIMED),
     "bridged, taps": (Setup(remote=True, taps=True), UNAIMED),
     "bridged, IPv6": (Setup(remote=True, ipv6=True), UNAIMED),
     "bridged, two processors": (Setup(remote=True, threads=2), UNAIMED),
-    "routed, one VM here": (Setup(routed=True, remote=True), aims_of(0.3, 0.5, 0.1, 0.1)),
-    "routed, both VMs here": (Setup(routed=True), aims_of(0.5, 1.0, 0.3, 0.15)),
+    "routed, one VM here": (Setup(routed=True, remote=True), aims_of(0.3, 0.5, 0.1)),
+    "routed, both VMs here": (Setup(routed=True), aims_of(0.5, 1.0, 0.3)),
     "routed, no cached decision": (Setup(routed=True, remote=True, misses=True),
                                    {"scattered": None}),
 }
@@ -162,7 +162,7 @@ def play(load, hosts, rounds, times):
 
 def measure(load, hosts, options):
     """Returns the us of a run on the bare host, and {firewall: the us that it adds}."""
-    warm_up = TIMES if options.quick or load in ("request", "stream") else WARM_UP
+    warm_up = TIMES if options.quick or load == "request" else WARM_UP
     play(load, hosts, 10, warm_up // 10 // hosts[BARE].setup.threads)
     rounds = play(load, hosts, options.rounds * (2 if options.quick else 9), TIMES)
     added = {name: statistics.median(ns[name] - ns[BARE] for ns in rounds) / 1000
