@@ -115,10 +115,11 @@ it "a retagged VM loses its former rights" retags
 
 restores() { destroys $WIKI && creates $WIKI && prints Restore 1 "app.*wiki" && wiki_works; }
 it "a restored VM works at once" restores
+asks_to_settle() { ! types Restore 2 && printed "vm settle --same"; }
 restores_with_new_mac() {
     destroys $WIKI && creates $WIKI "${VM_MAC[44]}" && ip -n "$WIRE" neigh flush all &&
         ip -n "${VM[DB]}" neigh flush all && cannot_call $WIKI $DB 5432 &&
-        soon_prints Restore 2 "vm settle --same" && types Restore 3 && wiki_works &&
+        until_true 30 asks_to_settle && types Restore 3 && wiki_works &&
         has_no_warning
 }
 it "with a new MAC, a VM is doubtful until it is settled" restores_with_new_mac

@@ -120,6 +120,8 @@ def batch():
 def udp_of(frame):
     """What follows the IP header of a datagram or a fragment, or None."""
     kind = int.from_bytes(frame[12:14], "big")
+    if kind == ETH_P_8021Q:
+        return udp_of(frame[4:])
     if kind == ETH_P_IP and frame[23] == socket.IPPROTO_UDP:
         return frame[34:]
     if kind == ETH_P_IPV6 and frame[20] == socket.IPPROTO_UDP:
@@ -367,7 +369,7 @@ def ip_rule():
 
 
 def device_rule():
-    return chain(chance.choice(["netdev", "inet"]), f"ingress device {chance.choice(VMS).device}")
+    return chain(chance.choice(["netdev", "inet"]), f'ingress device "{chance.choice(VMS).device}"')
 
 
 def legacy_rule():
