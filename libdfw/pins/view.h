@@ -64,6 +64,7 @@ int view_outcomes(const char *instance, uint32_t number, struct dfw_outcome_coun
 /* Reads the state of the bypass. Without a valid lease, no device counts as admitted. */
 [[nodiscard]] int view_bypass(const char *instance, struct dfw_bypass *state,
 			      struct dfw_bypass_counts *counts);
+/* Returns a human-readable description of the cause. */
 const char *bypass_cause_text(enum dfw_bypass_cause cause);
 
 struct view_rule {

@@ -537,7 +537,7 @@ static int open_skeleton(struct object *object)
 		object->skeleton->rodata->kernel_is_hidden && !kernel_shows_skb();
 	if (object->offload_unchecked)
 		log_warning("this kernel hides offload metadata, so dfw checks them only in part: "
-			    "see SECURITY.md, and use Linux 6.2 or later, or lockdown=integrity");
+			    "see security.md, and use Linux 6.2 or later, or lockdown=integrity");
 	object->skeleton->rodata->preemption = preemption_of_kernel();
 	if (libbpf_num_possible_cpus() == (int)hits_parts())
 		object->skeleton->rodata->shared_parts = 0;

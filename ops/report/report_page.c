@@ -18,10 +18,11 @@ static const char *const doubt_texts[][2] = {
 			    "The receiver accepts packets that are sent to its MAC address with "
 			    "another IP address, such as a broadcast. Give the rule the direction "
 			    "out, or name vports as its destination."},
-	[DOUBT_LEARNING] = {"address learning",
-			    "A VM may learn or give up an address that a rule names. Put such "
-			    "addresses into the group " POLICY_RESERVED
-			    ", or pin the VMs' addresses."},
+	[DOUBT_LEARNING] =
+		{"address learning",
+		 "A VM could learn an address that opens the path, as in a subnet that a "
+		 "rule allows. Put that into the group " POLICY_RESERVED
+		 ", or pin the VMs' addresses."},
 	[DOUBT_FORGERY] =
 		{"forged source",
 		 "A sender has no address or no guard-address, so it can pose as another machine."},

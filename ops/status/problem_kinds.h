@@ -34,7 +34,7 @@
 	  "run `dfwctl policy test`, and see ASSERTIONS in dfw-policy(5)") \
 	X(OFFLOAD_UNCHECKED, "offload-unchecked", true, \
 	  "The kernel hides offload metadata, so a guest can evade rules.", \
-	  "boot Linux 6.2 or later, or with lockdown=integrity; see SECURITY.md") \
+	  "boot Linux 6.2 or later, or with lockdown=integrity; see security.md") \
 	X(DFWD_SILENT, "dfwd-silent", true, \
 	  "dfwd runs, but does not answer.", \
 	  "unless it is starting or compiling a large policy, check disk and load, and " \
@@ -241,7 +241,7 @@
 	  "`dfwctl vport list` names them, each with its cause and the remedy") \
 	X(MACHINE_CONFLICT, "machine-conflict", true, \
 	  "A VM has the address or MAC of a machine outside.", \
-	  "if the machine has become this VM, run `dfwctl vm set VM --tag +dfw-machine=NAME`; " \
+	  "if the machine has become this VM, run `dfwctl vport set VM --tag +dfw-machine=NAME`; " \
 	  "otherwise correct the address or MAC of one of the two") \
 	X(DUPLICATE, "duplicate", true, \
 	  "One VM runs on two hosts.", \

@@ -840,7 +840,7 @@ const struct command vport_add_command = {
 		"  dfwctl vport add web1 --mac 52:54:00:00:00:01 --tag app=web\n"
 		"The vport is a VM of its own, unless --vm names one. The first NIC's tags, "
 		"profile and mode are the VM's; what a further NIC is given holds for it alone. A "
-		"MAC that returns within 30 days gets its settings back. With --moved, the vport "
+		"MAC that returns gets its settings back. With --moved, the vport "
 		"keeps its settings, and denies all traffic until its flows have arrived.\n"
 		"With --type host, the vport filters the host's own packets, but not those that it "
 		"forwards. It takes no --mac, follows the devices' addresses, and needs `vport "
