@@ -405,8 +405,6 @@ void sync_log_append_checkpoint(struct sync *sync, json_t *content, const struct
 
 void sync_log_tick(struct sync *sync)
 {
-	if (!sync_log_may_record(sync))
-		return;
-	vouch_for_heads(sync);
-	log_compaction_tick(sync);
+	if (sync_log_may_record(sync))
+		vouch_for_heads(sync);
 }

@@ -7,6 +7,7 @@
 
 #include "common/base/util.h"
 
+#include "sync/compaction.h"
 #include "sync/core.h"
 
 #define CHOOSE_MS 1000 /* least interval between two choices of replica hosts */
@@ -635,6 +636,8 @@ void sync_tick(struct sync *sync, int64_t wall)
 	vports_tick(sync);
 	log_pull_tick(sync);
 	sync_log_tick(sync);
+	if (sync_log_may_record(sync))
+		log_compaction_tick(sync);
 	rollout_tick(sync);
 	log_pull_announce(sync);
 	if (sync->gossip.nr)

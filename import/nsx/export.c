@@ -11,8 +11,6 @@
 
 #define PAGES	  "(pages)"
 #define LISTS_VMS "virtual_machines"
-#define PROJECTS  "/projects/"
-#define VPCS	  "/vpcs/"
 /* The resource types that only hold other objects. The hierarchical API's begin with "Child". */
 #define CONTAINERS "Infra GlobalInfra Domain OrgRoot Org Project Vpc"
 
@@ -77,29 +75,6 @@ bool nsx_is_any(const json_t *list)
 	return !list || json_is_null(list) || (json_is_array(list) && !json_array_size(list));
 }
 
-const char *nsx_project_of(struct arena *arena, const char *path)
-{
-	const char *id = strstr(string_or(path, ""), PROJECTS);
-
-	if (!id || !begins_with(path, "/orgs/"))
-		return NULL;
-	id += strlen(PROJECTS);
-	return arena_copy(arena, id, strcspn(id, "/"));
-}
-
-const char *nsx_vpc_of(struct arena *arena, const char *path)
-{
-	const char *project = nsx_project_of(arena, path), *id;
-
-	if (!project)
-		return nullptr;
-	id = strstr(path, PROJECTS) + strlen(PROJECTS) + strlen(project);
-	if (!begins_with(id, VPCS))
-		return nullptr;
-	id += strlen(VPCS);
-	return arena_printf(arena, "%s/%.*s", project, (int)strcspn(id, "/"), id);
-}
-
 const char *nsx_tenant_of(struct arena *arena, const char *path)
 {
 	return string_or(nsx_vpc_of(arena, path), nsx_project_of(arena, path));
@@ -150,10 +125,10 @@ static const char *space_within(struct firewall *firewall, const json_t *json, c
 	if (streq(type, "Org"))
 		return import_text(firewall, "/orgs/%s", id);
 	if (streq(type, "Project"))
-		return import_text(firewall, "%s" PROJECTS "%s", *outer ? outer : "/orgs/default",
-				   id);
+		return import_text(firewall, "%s" NSX_PROJECTS "%s",
+				   *outer ? outer : "/orgs/default", id);
 	if (streq(type, "Vpc"))
-		return import_text(firewall, "%s" VPCS "%s", outer, id);
+		return import_text(firewall, "%s" NSX_VPCS "%s", outer, id);
 	return outer;
 }
 
@@ -161,7 +136,7 @@ static void take_object(struct firewall *firewall, const struct nsx_kind *kind, 
 			const char *space)
 {
 	const char *id = json_text(object, "id"), *folder = kind->folder;
-	const bool is_in_vpc = strstr(space, VPCS);
+	const bool is_in_vpc = strstr(space, NSX_VPCS);
 
 	if (*space && streq(kind->name, "SecurityPolicy"))
 		folder = "domains/default/security-policies";

@@ -8,6 +8,7 @@
 #include "common/base/json.h"
 #include "common/encoding/record.h"
 #include "import/firewall.h"
+#include "import/nsx/paths.h"
 
 #define NSX_MAX_NESTING 16
 
@@ -66,10 +67,6 @@ json_int_t nsx_number(const json_t *object, const char *key);
 const char *nsx_name(const json_t *object);
 /* Whether a list of groups, services or profiles stands for all. */
 bool nsx_is_any(const json_t *list);
-/* Returns the id of the project in whose space the path lies, or NULL. `path` may be NULL. */
-const char *nsx_project_of(struct arena *arena, const char *path);
-/* Returns "PROJECT/VPC" if the path lies in a VPC, and otherwise NULL. */
-const char *nsx_vpc_of(struct arena *arena, const char *path);
 /* Returns the innermost of these two, or NULL. */
 const char *nsx_tenant_of(struct arena *arena, const char *path);
 /* Whether dfw knows which VMs an object at this path can reach. NULL is a path of /infra. */

@@ -7,7 +7,7 @@
 #include "loader/change/vms.h"
 #include "loader/state/vports.h"
 #include "loader/vms/vm_derive.h"
-#include "loader/vms/vm_settle.h"
+#include "loader/vms/vm_heirs.h"
 #include "ops/rpc/instance.h"
 
 /* For so long, the end of a quarantine waits for a beginning that may be on its way to the log. */
@@ -225,7 +225,7 @@ void vms_turn(struct vport_editor *editor)
 	quarantines_save(&editor->quarantines, editor->instance->db);
 	list_for_each (one, &editor->quarantines.list)
 		if (!one->ended && !one->logged)
-			vm_settle_remember(editor, one->vm_id);
+			heir_remember_quarantined(editor, one->vm_id);
 }
 
 /* ---- The cluster log ------------------------------------------------------------------------- */

@@ -1,13 +1,14 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Keeps the evidence about learned addresses, and finds those that must end. */
 #include "common/base/addr.h"
+#include "common/base/json.h"
 #include "common/base/log.h"
 #include "libdfw/model/vports/claims.h"
+#include "libdfw/model/vports/vm_record.h"
 #include "loader/learn/carrier.h"
 #include "loader/learn/denied_addresses.h"
 #include "loader/learn/holdings.h"
 #include "loader/learn/questions.h"
-#include "loader/learn/rights.h"
 #include "loader/learn/standby.h"
 #include "loader/state/events.h"
 
@@ -48,6 +49,13 @@ static struct kept_address *find_kept(struct vport *vport, const struct dfw_addr
 struct kept_address *holdings_find(struct vport *vport, const struct dfw_addr *address)
 {
 	return find_kept(vport, address);
+}
+
+bool holdings_are_recorded(const struct vport_spec *spec, const struct dfw_addr *address)
+{
+	_cleanup_arena_ struct arena arena = {};
+
+	return json_text(json_object_get(spec->record, "held"), vm_held_key(&arena, spec, address));
 }
 
 bool holdings_have_ended(const struct vport *vport, const struct dfw_addr *address)
@@ -335,7 +343,7 @@ static bool is_irreplaceable(struct learn *learn, struct vport *vport,
 {
 	if (kept->remote_ns || runs_without(vport, kept))
 		return false;
-	return rights_are_recorded(vport->spec, &kept->address) ||
+	return holdings_are_recorded(vport->spec, &kept->address) ||
 	       privileges_find(learn->privileges, vport, &kept->address);
 }
 

@@ -12,6 +12,8 @@
 
 /* Returns the evidence about an address that the vport has. */
 struct kept_address *holdings_find(struct vport *vport, const struct dfw_addr *address);
+/* Whether the VM's record has the address. */
+bool holdings_are_recorded(const struct vport_spec *spec, const struct dfw_addr *address);
 /* Whether the vport has had the address since dfwd's start, and has it no longer. */
 bool holdings_have_ended(const struct vport *vport, const struct dfw_addr *address);
 /* Begins the evidence about an address that the claim has won. */

@@ -204,13 +204,6 @@ enum right rights_of_claim(const struct learn *learn, const struct claim *claim)
 	return RIGHT_UNVOUCHED;
 }
 
-bool rights_are_recorded(const struct vport_spec *spec, const struct dfw_addr *address)
-{
-	_cleanup_arena_ struct arena arena = {};
-
-	return held_value(spec->record, vm_held_key(&arena, spec, address));
-}
-
 /* ---- Learned addresses ----------------------------------------------------------------------- */
 
 /* Returns the value of `held` for a learned address. */
@@ -326,7 +319,7 @@ static void review_learned(struct rights_review *review, struct rights_change *c
 {
 	struct vport *vport = change->vport;
 
-	if (rights_are_recorded(vport->spec, address) || spec_is_allowed(vport->spec, address) ||
+	if (holdings_are_recorded(vport->spec, address) || spec_is_allowed(vport->spec, address) ||
 	    is_privileged(review->learn, vport, address))
 		put_right(review->arena, &change->held,
 			  vm_held_key(review->arena, vport->spec, address),
@@ -344,7 +337,7 @@ static void review_as_standby(struct rights_review *review, struct rights_change
 		if (!spec_has(vport->spec, address) &&
 		    standby_is_service_address(master, address) &&
 		    privileges_find(review->learn->privileges, vport, address) &&
-		    !rights_are_recorded(vport->spec, address))
+		    !holdings_are_recorded(vport->spec, address))
 			review_lacking(review, change, address);
 	}
 }

@@ -30,8 +30,6 @@ struct rights_changes {
 
 /* Returns the right of the claim's VM to the address, by its record or as a standby. */
 enum right rights_of_claim(const struct learn *learn, const struct claim *claim);
-/* Whether the VM's record has the address. */
-bool rights_are_recorded(const struct vport_spec *spec, const struct dfw_addr *address);
 /* Whether the learned address looks like a service's, and would be refused to any other VM. */
 bool rights_lack_standby(const struct learn *learn, struct vport *vport,
 			 const struct dfw_addr *address);

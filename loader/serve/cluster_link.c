@@ -119,21 +119,6 @@ static void tell_vports(struct dfwd *d)
 	send_notice(d, &operation_link_vports, &news, NULL, 0);
 }
 
-uint32_t cluster_link_hash(struct dfwd *d)
-{
-	struct cluster_link *cluster = &d->cluster;
-
-	if (cluster->is_hashed && cluster->nr_hashed == d->vports.nr)
-		return cluster->hash;
-	cluster->hash = 0;
-	/* A vport that was never reported has no stamp, and must make a difference. */
-	for (size_t i = 0; i < d->vports.nr; i++)
-		cluster->hash += MAX(d->vports.list[i]->stamp, 1);
-	cluster->nr_hashed = d->vports.nr;
-	cluster->is_hashed = true;
-	return cluster->hash;
-}
-
 static void tell_hello(struct dfwd *d)
 {
 	const struct dfwd_hello hello = {

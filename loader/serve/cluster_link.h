@@ -33,9 +33,6 @@ struct cluster_link {
 
 void cluster_link_close(struct dfwd *d);
 
-/* Returns the hash of this host's vports. It is computed anew only after a change. */
-uint32_t cluster_link_hash(struct dfwd *d);
-
 /* Called in each turn of the loop. Reconnects when due, and reports changes. */
 void cluster_link_turn(struct dfwd *d);
 

@@ -216,6 +216,22 @@ static int end_recovery(const struct dfwd_request *request, struct arena *arena,
 }
 DFWD_SERVES(link_recovery_end, end_recovery);
 
+/* Returns the hash of this host's vports. It is computed anew only after a change. */
+static uint32_t hash_own_vports(struct dfwd *d)
+{
+	struct cluster_link *cluster = &d->cluster;
+
+	if (cluster->is_hashed && cluster->nr_hashed == d->vports.nr)
+		return cluster->hash;
+	cluster->hash = 0;
+	/* A vport that was never reported has no stamp, and must make a difference. */
+	for (size_t i = 0; i < d->vports.nr; i++)
+		cluster->hash += MAX(d->vports.list[i]->stamp, 1);
+	cluster->nr_hashed = d->vports.nr;
+	cluster->is_hashed = true;
+	return cluster->hash;
+}
+
 static int answer_ping(const struct dfwd_request *request, struct arena *arena,
 		       const struct list_verdict *arguments, struct list_hashes *result)
 {
@@ -225,7 +241,7 @@ static int answer_ping(const struct dfwd_request *request, struct arena *arena,
 	d->cluster.lists_differ = arguments->differs;
 	d->vports.news.all |= arguments->wants_own;
 	if (!vports_have_news(&d->vports))
-		result->own = SOME_I64(cluster_link_hash(d));
+		result->own = SOME_I64(hash_own_vports(d));
 	result->remote = SOME_I64(d->realised.remote.hash);
 	return 0;
 }

@@ -16,7 +16,7 @@
 #include "loader/state/vports.h"
 #include "libdfw/store/machines.h"
 #include "libdfw/store/vm_facts.h"
-#include "loader/learn/rights.h"
+#include "loader/learn/holdings.h"
 #include "loader/outside/arrivals.h"
 #include "loader/outside/machines.h"
 #include "loader/realise/save.h"
@@ -246,7 +246,7 @@ static int forget_learned(struct vport_spec *spec, const struct string_list *add
 			continue;
 		}
 		if (addr_parse(*text, &address) < 0 ||
-		    !(spec_has_learned(spec, &address) || rights_are_recorded(spec, &address)))
+		    !(spec_has_learned(spec, &address) || holdings_are_recorded(spec, &address)))
 			return fail(-EINVAL, "forget: vport %s has not learned \"%s\"", spec->name,
 				    *text);
 		spec_forget(spec, &address);

@@ -6,55 +6,10 @@
 #include "loader/vms/originals.h"
 #include "loader/vms/privileges.h"
 #include "loader/state/vports.h"
-#include "loader/vms/vm_settle.h"
+#include "loader/vms/vm_heirs.h"
 #include "policy/followed.h"
 #include "policy/language/model.h"
 #include "libdfw/store/vm_facts.h"
-
-/* ---- The NICs of this host ------------------------------------------------------------------- */
-
-struct vm_vports vm_vports_of(const struct vport_editor *editor, struct arena *arena,
-			      const char *vm_id, const char *except)
-{
-	_cleanup_selection_ struct vport_selection selection = {.only_own = true};
-	_cleanup_cursor_ struct vport_cursor cursor = {};
-	struct vm_vports found = {};
-
-	select_by_vm(&selection, vm_id);
-	cursor = store_select_vports(editor->instance->db, &selection);
-	while (vport_cursor_next(&cursor)) {
-		struct vport *vport = vports_find(editor->vports, cursor.spec->name);
-
-		if (vport && !spec_is_host(vport->spec) && !streq(vport->spec->name, except) &&
-		    streq(vm_nic_of_spec(arena, vport->spec).vm_id, vm_id))
-			*list_push(arena, &found) = vport;
-	}
-	return found;
-}
-
-/* dfwd has re-created it from a copy, only to block a device that has reappeared. */
-static bool is_old_copy(const struct vport *vport)
-{
-	return vport->returned && vport->spec->released;
-}
-
-/* Any host can send a vport here, but none with a device. */
-static bool speaks_for_vm(const struct vport *vport)
-{
-	if (is_old_copy(vport))
-		return false;
-	return vport->ifindex || (!vport->spec->arriving && !EPOCH_HAS_MOVED(vport->spec->epoch));
-}
-
-struct vm_record vm_record_of_vports(struct arena *arena, const struct vm_vports *vports)
-{
-	struct vm_record_list speaking = {}, others = {};
-
-	list_for_each (vport, vports)
-		*list_push(arena, speaks_for_vm(*vport) ? &speaking : &others) =
-			vm_record_of(arena, (*vport)->spec);
-	return vm_record_of_nics(arena, speaking.nr ? &speaking : &others, true);
-}
 
 /* ---- The heritage of a new NIC --------------------------------------------------------------- */
 
@@ -130,10 +85,10 @@ static struct relatives find_relatives(const struct vport_editor *editor, const 
 	list_for_each (vport, &own) {
 		struct relative *relative;
 
-		if (is_old_copy(*vport))
+		if (vm_vport_is_old_copy(*vport))
 			continue;
 		relative = add_relative(heir->arena, &relatives, (*vport)->spec);
-		relative->is_trusted = speaks_for_vm(*vport);
+		relative->is_trusted = vm_vport_is_trusted(*vport);
 		if (relative->is_trusted)
 			relative->here = *vport;
 	}
@@ -531,7 +486,7 @@ static int begin_nic(const struct vport_editor *editor, struct arena *arena,
 	if (r == 0)
 		r = vm_record_derive(&bare, request, DERIVE_ALL, spec);
 	if (r == 0)
-		r = vm_settle_heir(editor, spec, platform);
+		r = heir_find_by_uuid(editor, spec, platform);
 	if (r < 0)
 		return r;
 	heritage = vm_find_heritage(editor, arena, spec, platform);

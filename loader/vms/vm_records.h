@@ -6,17 +6,8 @@
 
 #include "libdfw/model/vports/vm_record.h"
 #include "loader/change/vport_editor.h"
+#include "loader/vms/vm_vports.h"
 #include "ops/vports/vport_records.h"
-
-struct vm_vports {
-	LIST_OF(struct vport *);
-};
-
-/* Lists this host's vports of the VM with this id, but none with the name `except`. */
-struct vm_vports vm_vports_of(const struct vport_editor *editor, struct arena *arena,
-			      const char *vm_id, const char *except);
-/* Returns the VM's part of the records of these vports. */
-struct vm_record vm_record_of_vports(struct arena *arena, const struct vm_vports *vports);
 
 /* What a new NIC finds. */
 struct vm_heritage {

@@ -8,10 +8,6 @@
 #include "loader/change/vport_editor.h"
 #include "ops/vports/vm_settle.h"
 
-/* Gives a follower's new guest the record of a deleted VM that it is under another id. The spec has
- * only the platform's settings. Returns 0 or fail(). */
-[[nodiscard]] int vm_settle_heir(const struct vport_editor *editor, const struct vport_spec *spec,
-				 const struct platform_write *platform);
 /* Serves `vm-settle`. Returns 0 or fail(). */
 [[nodiscard]] int vm_settle(struct vport_editor *editor, struct arena *arena,
 			    const struct vm_settle_arguments *arguments,
@@ -20,7 +16,5 @@
  * fail() if a VM with another id may be this one, and would lose its denials. */
 [[nodiscard]] int vm_settle_forgotten(struct vport_editor *editor, struct fact_writer *writer,
 				      const char *vm_id);
-/* Gives a quarantined VM a record, by which it is recognised under another id. */
-void vm_settle_remember(const struct vport_editor *editor, const char *vm_id);
 
 #endif

@@ -119,6 +119,7 @@ static void turn(void *data)
 	remote_turn(d);
 	recovery_turn(d);
 	audit_turn(d);
+	list_check_turn(d);
 	dfwd_link_turn(d);
 	disk_turn(d);
 	log_tell_left_out();

@@ -10,7 +10,6 @@
 #include "sync/daemon/daemon.h"
 
 #define SERVE_AT_ONCE 64   /* packets per iteration of the event loop */
-#define PING_MS	      2000 /* how often dfwd gets a ping */
 #define ANSWER_MS     3000 /* how long dfwd may take to answer the ping */
 
 struct dfwd_request {
@@ -33,18 +32,7 @@ bool dfwd_is_silent(const struct syncd *d)
 {
 	return dfwd_connected(d) && d->dfwd.pinged_ms &&
 	       d->loop.now_ms - d->dfwd.pinged_ms > ANSWER_MS &&
-	       d->loop.now_ms - d->dfwd.heard_ms > PING_MS + ANSWER_MS;
-}
-
-static void ping_dfwd(struct syncd *d)
-{
-	const bool is_due = d->loop.now_ms >= d->dfwd.next_ping_ms || d->list_check.has_news;
-
-	if (!d->cluster.sync || d->dfwd.pinged_ms || !is_due)
-		return;
-	d->dfwd.next_ping_ms = d->loop.now_ms + PING_MS;
-	if (list_check_ping(d) == 0)
-		d->dfwd.pinged_ms = monotonic_ms();
+	       d->loop.now_ms - d->dfwd.heard_ms > DFWD_PING_MS + ANSWER_MS;
 }
 
 /* ---- Connections ----------------------------------------------------------------------------- */
@@ -112,8 +100,6 @@ void dfwd_link_turn(struct syncd *d)
 {
 	struct dfwd_link *dfwd = &d->dfwd;
 
-	if (dfwd_connected(d))
-		ping_dfwd(d);
 	if (dfwd->link.fd < 0 || sync_link_waits(&dfwd->link) == dfwd->watches_capacity)
 		return;
 	dfwd->watches_capacity = !dfwd->watches_capacity;

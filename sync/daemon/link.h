@@ -26,6 +26,8 @@ typedef void dfwd_answer(void *data, int status, const struct dfwd_reply *reply)
 /* Returns the result in a successful reply to the operation `name`. */
 #define dfwd_result(name, reply) ((const result_of_##name *)(reply)->result)
 
+#define DFWD_PING_MS 2000 /* how often dfwd gets a ping */
+
 struct dfwd_link {
 	int listener;
 	const struct rpc_service *notices;

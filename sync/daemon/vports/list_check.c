@@ -1,5 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Compares the two daemons' lists of vports by their hashes, and repairs a difference. */
+#include "common/base/clock.h"
 #include "common/base/log.h"
 #include "sync/daemon/daemon.h"
 
@@ -41,7 +42,7 @@ static void on_hashes(void *data, int status, const struct dfwd_reply *reply)
 	}
 }
 
-int list_check_ping(struct syncd *d)
+static int send_ping(struct syncd *d)
 {
 	struct list_check *check = &d->list_check;
 	const struct list_verdict verdict = {
@@ -53,4 +54,15 @@ int list_check_ping(struct syncd *d)
 	if (r == 0)
 		check->wants_own = check->has_news = false;
 	return r;
+}
+
+void list_check_turn(struct syncd *d)
+{
+	const bool is_due = d->loop.now_ms >= d->dfwd.next_ping_ms || d->list_check.has_news;
+
+	if (!dfwd_connected(d) || !d->cluster.sync || d->dfwd.pinged_ms || !is_due)
+		return;
+	d->dfwd.next_ping_ms = d->loop.now_ms + DFWD_PING_MS;
+	if (send_ping(d) == 0)
+		d->dfwd.pinged_ms = monotonic_ms();
 }

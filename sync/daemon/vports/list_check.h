@@ -20,7 +20,7 @@ struct list_check {
 	bool has_news;	/* the next ping should not wait */
 };
 
-/* Pings dfwd. Returns as dfwd_call() does. */
-[[nodiscard]] int list_check_ping(struct syncd *d);
+/* Pings dfwd when that is due, and so compares the lists. */
+void list_check_turn(struct syncd *d);
 
 #endif
