@@ -44,7 +44,8 @@ struct member {
 	uint8_t nr_accusers;
 	uint32_t accusers[SUSPICION_ACCUSERS + 1];
 	uint64_t incarnation;
-	bool saved; /* this record has been written to disk */
+	bool is_late; /* it has missed a rollout of this writer, and has not caught up since */
+	bool saved;   /* this record has been written to disk */
 	/* MEMBER_DEAD or MEMBER_LEFT, if another host has reported that and we are still verifying
 	 * it */
 	uint8_t reported;

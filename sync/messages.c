@@ -490,6 +490,8 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 		put_u8(&writer, info->has_inventory);
 	if (info->takes_large_objects)
 		put_u8(&writer, info->takes_large_objects);
+	if (info->takes_large_objects && info->misses_from)
+		put_u32(&writer, info->misses_from);
 	return value_end(&writer, nr);
 }
 
@@ -520,6 +522,8 @@ int host_info_decode(struct slice value, struct host_info *info)
 		get_u8(&reader, &info->has_inventory);
 	if (reader_left(&reader))
 		get_u8(&reader, &info->takes_large_objects);
+	if (reader_left(&reader))
+		get_u32(&reader, &info->misses_from);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

@@ -420,6 +420,8 @@ struct host_info {
 	uint8_t reads_packed;  /* release 0.8 packs long lists only if all hosts say so */
 	uint8_t has_inventory; /* release 0.8 has not */
 	uint8_t takes_large_objects; /* beyond OBJECT_MAX_0_9 */
+	/* While its datapath hangs: the first generation that is newer than the hang. Else 0. */
+	uint32_t misses_from;
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

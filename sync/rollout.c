@@ -184,6 +184,18 @@ void sync_policy_continue(struct sync *sync, int64_t wall)
 	wake(sync, sync->now);
 }
 
+void sync_policy_set_hung(struct sync *sync, int64_t wall, bool is_hung)
+{
+	struct host_info *report = &sync->members.self.report;
+
+	if (!sync->started || is_hung == (report->misses_from != 0))
+		return;
+	advance(sync, wall);
+	report->misses_from = is_hung ? sync->log.ancestry.highest + 1 : 0;
+	host_info_publish(sync, false);
+	wake(sync, sync->now);
+}
+
 bool rollout_lags_on(const struct sync *sync, uint32_t host)
 {
 	const struct ancestry *ancestry = &sync->log.ancestry;
@@ -237,6 +249,41 @@ static bool all_reported(const struct sync *sync)
 	return true;
 }
 
+/* Whether the host says that its datapath hangs, or still lacks a policy that came without it. */
+static bool is_known_slow(const struct sync *sync, struct member *member)
+{
+	struct host_info info = {};
+
+	sync_host_info(sync, member->host, &info);
+	if (generation_equal(&info.active, &sync_manifest(sync)->active))
+		member->is_late = false;
+	return member->is_late || info.misses_from;
+}
+
+static bool awaits_a_host(struct sync *sync)
+{
+	const struct hostmap *map = &sync->members.map;
+
+	if (sync->now < sync->ready_ms)
+		return true;
+	for (size_t i = 0; i < map->nr; i++)
+		if (waited_for(sync, map->hosts[i]) && !reported(sync, map->hosts[i]) &&
+		    !is_known_slow(sync, map->values[i]))
+			return true;
+	return false;
+}
+
+static void note_late_hosts(struct sync *sync)
+{
+	const struct hostmap *map = &sync->members.map;
+
+	for (size_t i = 0; i < map->nr; i++) {
+		struct member *member = map->values[i];
+
+		member->is_late = waited_for(sync, member->host) && !reported(sync, member->host);
+	}
+}
+
 void rollout_on_host(struct sync *sync)
 {
 	if (sync_manifest(sync)->prepared.number && is_writer(sync))
@@ -283,12 +330,13 @@ static void activate_tick(struct sync *sync)
 
 	if (!entry || !generation_equal(&policy->prepared, &entry->policy.generation))
 		return;
-	if (!all_reported(sync))
+	if (awaits_a_host(sync))
 		at = higher_ms(at, policy->flip_ms);
 	if (sync->now < at) {
 		wake(sync, at);
 		return;
 	}
+	note_late_hosts(sync);
 	if (sync_log_append_policy(sync, LOG_ACTIVATE, &entry->policy, entry->who) < 0) {
 		policy->write_ms = sync->now + RETRY_MS;
 		wake(sync, policy->write_ms);

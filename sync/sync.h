@@ -450,5 +450,7 @@ void sync_policy_realised(struct sync *sync, int64_t now_ms, const struct genera
 void sync_policy_fetch(struct sync *sync, int64_t now_ms, const struct digest *name, uint32_t host);
 /* Reports that a policy_prepare or policy_flip that returned -EINPROGRESS has finished. */
 void sync_policy_continue(struct sync *sync, int64_t now_ms);
+/* Tells the other hosts whether the datapath hangs, so that no rollout waits for it. */
+void sync_policy_set_hung(struct sync *sync, int64_t now_ms, bool is_hung);
 
 #endif

@@ -184,7 +184,7 @@ static int wait_for_hosts(const struct dfw_context *context, struct arena *arena
 		if (r < 0)
 			return r;
 		left_ms = ms - (int64_t)((monotonic_ns() - begin_ns) / 1000000);
-	} while (rollout_is_incomplete(&written->rollout) && left_ms > 0);
+	} while (rollout_is_under_way(&written->rollout) && left_ms > 0);
 	return 0;
 }
 

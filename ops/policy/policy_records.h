@@ -79,11 +79,13 @@ RECORD_DECLARE(policy_summary, POLICY_SUMMARY_FIELDS);
 	F(string, text, TENANT, "the reason")
 RECORD_DECLARE(host_blocker, HOST_BLOCKER_FIELDS);
 
-#define HOST_GENERATION_FIELDS(F)                                                       \
-	F(string, host, TENANT, "its name")                                             \
-	F(u32, active, TENANT, "its active generation")                                 \
-	F(boolean, realised, TENANT, "true: it has the new generation, or a later one") \
-	F(optional_string, error, TENANT, "why the host lacks the generation, if known")
+#define HOST_GENERATION_FIELDS(F)                                                        \
+	F(string, host, TENANT, "its name")                                              \
+	F(u32, active, TENANT, "its active generation")                                  \
+	F(boolean, realised, TENANT, "true: it has the new generation, or a later one")  \
+	F(optional_string, error, TENANT, "why the host lacks the generation, if known") \
+	F(boolean, silent, TENANT, "only if it has hung since before the change",        \
+	  .omit_empty = true)
 RECORD_DECLARE(host_generation, HOST_GENERATION_FIELDS);
 
 /* Which hosts have activated a new policy generation. Empty outside a cluster. */
@@ -93,6 +95,15 @@ RECORD_DECLARE(host_generation, HOST_GENERATION_FIELDS);
 	F(host_generation_list, hosts, TENANT,                                          \
 	  "in a cluster: this host; after a wait, every active host", .omit_empty = true)
 RECORD_DECLARE(policy_rollout, POLICY_ROLLOUT_FIELDS);
+
+/* Whether a host lacks the generation, and is worth waiting for. */
+static inline bool rollout_is_under_way(const struct policy_rollout *rollout)
+{
+	list_for_each (host, &rollout->hosts)
+		if (!host->realised && !host->silent)
+			return true;
+	return false;
+}
 
 #define WRITTEN_POLICY_FIELDS(F)                                                                   \
 	F(u32, generation, TENANT, "the new generation", .omit_empty = true)                       \

@@ -111,7 +111,29 @@ static bool is_faulty(const struct policy_bundle *bundle)
 
 struct probed_hosts {
 	LIST_OF(struct policy_probe_answer);
+	struct host_blocker_list silent;
 };
+
+static void add_blocker(struct arena *arena, struct host_blocker_list *blockers, const char *host,
+			const char *text)
+{
+	*list_push(arena, blockers) = (struct host_blocker){string_or(host, "?"), text};
+}
+
+/* Adds the hosts that the reply lacks because they are down or silent. */
+static void note_silent_hosts(struct arena *arena, const json_t *reply,
+			      struct probed_hosts *answers)
+{
+	const json_t *missing;
+	size_t i;
+
+	json_array_foreach (json_object_get(reply, "missing"), i, missing)
+		if (reply_code(missing) == ERROR_HOST_DOWN ||
+		    reply_code(missing) == ERROR_HOST_SILENT)
+			add_blocker(arena, &answers->silent, json_text(missing, "host"),
+				    arena_printf(arena, "%s, so it gets the policy later",
+						 json_text_or(missing, "error", "?")));
+}
 
 /* Describes the policy by its difference from the active one. Returns false if there is none. */
 static bool make_delta(const char *instance, struct arena *arena,
@@ -170,6 +192,7 @@ static struct string_list probe_by_delta(const struct dfw_context *others, struc
 	asked.reply = arena_take_json(arena, json_object());
 	if (operation_gather(policy_probe_delta, &asked, arena, delta, &gathered) < 0)
 		return needy;
+	note_silent_hosts(arena, asked.reply, answers);
 	list_for_each (answer, &gathered)
 		if (answer->result->lacks_base)
 			*list_push(arena, &needy) = answer->origin.host;
@@ -191,9 +214,12 @@ static void probe_whole(const struct dfw_context *context, struct arena *arena,
 			const struct policy_bundle *bundle, struct probed_hosts *answers)
 {
 	struct policy_probe_answers gathered = {};
+	struct dfw_context asked = *context;
 
-	if (operation_gather(policy_probe, context, arena, bundle, &gathered) < 0)
+	asked.reply = arena_take_json(arena, json_object());
+	if (operation_gather(policy_probe, &asked, arena, bundle, &gathered) < 0)
 		return;
+	note_silent_hosts(arena, asked.reply, answers);
 	list_for_each (answer, &gathered)
 		*list_push(arena, answers) = *answer;
 }
@@ -217,7 +243,7 @@ static struct probed_hosts probe_hosts(const struct dfw_context *context, struct
 	}
 	needy = probe_by_delta(&others, arena, &delta, &answers);
 	if (needy.nr > ASKED_IN_TURN_MAX) {
-		answers.nr = 0;
+		answers = (struct probed_hosts){};
 		probe_whole(&others, arena, bundle, &answers);
 		return answers;
 	}
@@ -229,12 +255,6 @@ static struct probed_hosts probe_hosts(const struct dfw_context *context, struct
 }
 
 /* ---- The checks ------------------------------------------------------------------------------ */
-
-static void add_blocker(struct arena *arena, struct host_blocker_list *blockers, const char *host,
-			const char *text)
-{
-	*list_push(arena, blockers) = (struct host_blocker){string_or(host, "?"), text};
-}
 
 static int refuse_policy(const struct host_blocker_list *blockers)
 {
@@ -273,6 +293,8 @@ int preflight_policy(const struct dfw_context *context, struct arena *arena,
 		if (delay)
 			add_blocker(arena, blockers, answer->origin.host, delay);
 	}
+	list_for_each (host, &answers.silent)
+		*list_push(arena, blockers) = *host;
 	list_for_each (blocker, blockers) {
 		_cleanup_json_ json_t *json = record_encode(host_blocker, blocker);
 

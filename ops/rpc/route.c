@@ -334,7 +334,7 @@ static int host_fail(const struct routing *call, const struct query_outcome *out
 				 fail(-EIO, "host %s: %s", outcome->host, outcome_error(outcome)));
 	}
 	add_unanswered(call, outcome);
-	if (call->operation->writes && status == -ETIMEDOUT)
+	if (call->operation->writes && (status == -ETIMEDOUT || status == -ETIME))
 		return fail(
 			-EHOSTUNREACH,
 			"no answer from host %s; it may or may not have carried out the command",

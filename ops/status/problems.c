@@ -718,7 +718,8 @@ static void judge_missing_report(struct findings at, const struct query_outcome 
 static bool is_change_under_way(const struct cluster_status *cluster)
 {
 	list_for_each (host, &cluster->hosts) {
-		const bool works = member_has_answered(host) && host->health.dfwd && !host->error;
+		const bool works = member_has_answered(host) && host->health.dfwd &&
+				   !host->health.dfwd_silent && !host->error;
 
 		if (member_belongs(host) && works && (host->behind || host->cluster_log_lags))
 			return true;

@@ -53,6 +53,7 @@ struct waiting {
 	const struct inventory_change *change;
 	uint64_t end_ns;
 	long pause_ms;
+	bool has_asked;		   /* the other hosts, at least once */
 	struct string_set settled; /* the hosts that need not be asked again */
 	struct string_map lagging;
 };
@@ -106,23 +107,30 @@ static int wait_here(struct waiting *waiting)
 /* Returns whether the host needs more time. */
 static bool judge_outcome(struct waiting *waiting, const struct query_outcome *outcome)
 {
+	const char *why = string_or(outcome->error, "gave no reason");
 	struct fact_progress progress = {};
+	bool is_silent;
 
 	if (dict_has(&waiting->settled, outcome->host))
 		return false;
 	if (outcome->answer)
 		record_decode(fact_progress, outcome->answer, waiting->arena, &progress);
-	/* A large change can keep a host too busy to answer. */
-	if (progress.pending || outcome->status == -ETIMEDOUT)
+	is_silent = outcome->status == -ETIME || (progress.pending && progress.dfwd_silent);
+	/* A large change can keep a host too busy to answer. So only one that was silent from the
+	 * start is given up. */
+	if (is_silent && waiting->has_asked)
+		return true;
+	if (!is_silent && (progress.pending || outcome->status == -ETIMEDOUT))
 		return true;
 	string_set_add(&waiting->settled, outcome->host);
-	if (outcome->answer)
+	if (outcome->answer && !is_silent)
 		return false;
+	if (outcome->answer)
+		why = "its dfwd does not answer";
 	if (outcome->status == -EHOSTDOWN)
 		name_host(waiting, outcome->host, CODED(HOST_DOWN), outcome->error);
 	else
-		name_host(waiting, outcome->host, CODED(HOST_LAGS),
-			  string_or(outcome->error, "gave no reason"));
+		name_host(waiting, outcome->host, CODED(HOST_LAGS), why);
 	return false;
 }
 
@@ -147,6 +155,7 @@ static int wait_for_others(struct waiting *waiting)
 		list_for_each (outcome, &outcomes)
 			if (judge_outcome(waiting, outcome))
 				*list_push(waiting->arena, &pending) = *outcome;
+		waiting->has_asked = true;
 	} while (pending.nr && pause_waiting(waiting));
 	list_for_each (outcome, &pending)
 		name_host(waiting, outcome->host, CODED(HOST_LAGS),

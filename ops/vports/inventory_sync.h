@@ -70,7 +70,9 @@ OPERATION_DECLARE(inventory_may_decide, empty, empty);
 #define AWAITED_FACT_FIELDS(F) F(string, fact, OPERATOR, "any of a command", .required = true)
 RECORD_DECLARE(awaited_fact, AWAITED_FACT_FIELDS);
 
-#define FACT_PROGRESS_FIELDS(F) F(boolean, pending, OPERATOR, "the host does not enforce it yet")
+#define FACT_PROGRESS_FIELDS(F)                                           \
+	F(boolean, pending, OPERATOR, "the host does not enforce it yet") \
+	F(boolean, dfwd_silent, OPERATOR, "its dfwd does not answer", .omit_empty = true)
 RECORD_DECLARE(fact_progress, FACT_PROGRESS_FIELDS);
 OPERATION_DECLARE(inventory_await, awaited_fact, fact_progress);
 

@@ -56,6 +56,8 @@ static void env_member_changed(void *data, const struct member_record *member)
 		channels_forget(d->cluster.channels, member->host);
 	else if (member->address[0])
 		xport_peer(d->cluster.xport, member->host, member->address);
+	if (member->state != MEMBER_SUSPECT)
+		queries_end_silence(d, member->host);
 	d->datapath.endpoints_changed = true;
 	peers_changed(d);
 	remote_hosts_changed(d);

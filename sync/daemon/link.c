@@ -203,6 +203,7 @@ static int on_packet(struct syncd *d, struct link_packet *packet)
 {
 	d->dfwd.heard_ms = d->loop.now_ms;
 	d->dfwd.pinged_ms = 0;
+	d->dfwd.misses_changes = false;
 	if (json_object_get(packet->json, "command"))
 		return on_notice(d, packet);
 	return on_reply(d, packet);

@@ -38,6 +38,7 @@ struct dfwd_link {
 	int64_t heard_ms;  /* when dfwd's last packet came */
 	int64_t pinged_ms; /* when a ping was sent after that; 0: none was */
 	int64_t next_ping_ms;
+	bool misses_changes; /* it was silent when a change came, and has been since */
 	STAILQ_HEAD(, dfwd_request) requests; /* unanswered, in order */
 };
 

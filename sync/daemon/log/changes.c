@@ -73,6 +73,9 @@ static int await_change(struct syncd *d, struct control_call *call, struct arena
 	record_copy(awaited_change, &waiter->arena, &waiter->awaited, awaited);
 	if (awaited->now > 0)
 		waiter->clock_ahead = time(NULL) - awaited->now;
+	/* A repeated request has no time. Its dfwd may be busy with that very change. */
+	if (awaited->now > 0 && dfwd_is_silent(d))
+		d->dfwd.misses_changes = true;
 	d->change_waiters = waiter;
 	if (!has_entry(d, &awaited->published))
 		sync_log_expect(d->cluster.sync, awaited->published.author);
@@ -101,6 +104,8 @@ static int check_progress(struct syncd *d, struct change_waiter *waiter)
 		r = cluster_log_check_saved(d);
 	if (r == -EINPROGRESS && !dfwd_connected(d))
 		return fail(-EIO, "its dfwd does not run");
+	if (r == -EINPROGRESS && d->dfwd.misses_changes)
+		return fail_quietly(-EIO, "its dfwd does not answer");
 	return r;
 }
 

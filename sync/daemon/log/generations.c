@@ -295,7 +295,10 @@ static void add_host_generation(struct hosts *hosts, uint32_t host, const struct
 		return;
 	hosts->rollout.realised = SOME_BOOLEAN(false);
 	entry->error = error;
-	if (!error && info->active.number >= hosts->wait->generation)
+	entry->silent = info->misses_from && info->misses_from <= hosts->wait->generation;
+	if (!error && info->misses_from)
+		entry->error = "its dfwd does not answer";
+	else if (!error && info->active.number >= hosts->wait->generation)
 		entry->error = "has another policy: see `dfwctl cluster status`";
 }
 
@@ -419,7 +422,7 @@ static bool wait_look(struct syncd *d, struct wait *wait)
 	if (wait->takeover)
 		return takeover_look(d, wait);
 	rollout = list_hosts(d, &arena, wait);
-	if (!rollout.realised.value && d->loop.now_ms < wait->deadline_ms) {
+	if (rollout_is_under_way(&rollout) && d->loop.now_ms < wait->deadline_ms) {
 		if (d->loop.now_ms >= wait->ask_ms) {
 			wait->pause_ms = MIN(2 * wait->pause_ms + ASK_FIRST_MS, ASK_LAST_MS);
 			wait->ask_ms = d->loop.now_ms + wait->pause_ms;
@@ -1024,6 +1027,8 @@ static void turn_waits(struct syncd *d)
 
 void generations_turn(struct syncd *d)
 {
+	if (d->cluster.sync)
+		sync_policy_set_hung(d->cluster.sync, d->loop.now_ms, dfwd_is_silent(d));
 	if (d->revisions.merge_due && d->cluster.sync)
 		merge_forks(d);
 	turn_applies(d);

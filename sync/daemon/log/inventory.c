@@ -594,6 +594,7 @@ static int await_fact(struct syncd *d, struct control_call *call, struct arena *
 	if (r < 0 && r != -EINPROGRESS)
 		return r;
 	progress.pending = r == -EINPROGRESS;
+	progress.dfwd_silent = dfwd_is_silent(d);
 	if (from && !call->request->untrusted && !facts_cover(&logged, given.items))
 		sync_log_expect(d->cluster.sync, cluster_host_find(d, from));
 	loop_wake(&d->loop, d->loop.now_ms);

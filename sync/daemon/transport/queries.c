@@ -12,11 +12,13 @@
 #include "sync/daemon/daemon.h"
 #include "libdfw/pins/view_pins.h"
 
-#define AGAIN_MS    1000  /* a request is repeated after this long without progress */
-#define REMEMBER_MS 15000 /* answers are kept this long for repeated requests */
-#define ASKED_MAX   4096
-#define SERVED_MAX  256
-#define SERVED_EACH 128 /* per host, so that no host locks out the others */
+#define AGAIN_MS	1000  /* a request is repeated after this long without progress */
+#define REMEMBER_MS	15000 /* answers are kept this long for repeated requests */
+#define ECHO_MS		250   /* after a timeout, a host is silent if its echo takes longer */
+#define ECHO_TIMEOUT_MS 600000
+#define ASKED_MAX	4096
+#define SERVED_MAX	256
+#define SERVED_EACH	128 /* per host, so that no host locks out the others */
 /* Limits the memory for stored answers, since a requester may stop reading. The limit applies once
  * to all operator hosts together, and once to all other hosts together. A single non-operator host
  * may use half of it. */
@@ -136,6 +138,7 @@ struct query {
 	bool ended;
 	int status;
 	size_t *bytes_left; /* what it and the other queries of a gathering may receive, or NULL */
+	bool is_echo;	    /* it finds out whether a host is silent, and when that ends */
 	struct query *next;
 };
 
@@ -162,7 +165,7 @@ const char *query_error(const struct query *query)
 		return rpc_reason(query->reply);
 	if (query->status == -EHOSTDOWN)
 		return "is down";
-	if (query->status == -ETIMEDOUT)
+	if (query->status == -ETIMEDOUT || query->status == -ETIME)
 		return "does not answer";
 	if (query->status == -E2BIG)
 		return "is left out, since the answers are too large: narrow the search";
@@ -349,6 +352,67 @@ static void deliver(struct query *query)
 	query->done(query->data, query, reply->result);
 }
 
+static struct query *find_echo(const struct syncd *d, uint32_t host)
+{
+	for (struct query *query = d->queries.asked; query; query = query->next)
+		if (query->is_echo && query->host == host && !query->ended)
+			return query;
+	return nullptr;
+}
+
+static void ignore_answer(void *, const struct query *, json_t *)
+{
+}
+
+/* A timeout alone tells little, since the request may have been slow. An echo is not. */
+static void ask_for_echo(struct syncd *d, uint32_t host)
+{
+	if (host == d->cluster.host || find_echo(d, host))
+		return;
+	if (query_ask(d, host, query_request("echo", json_pack("{s:s}", "text", "")),
+		      ECHO_TIMEOUT_MS, ignore_answer, nullptr) == 0)
+		d->queries.asked->is_echo = true;
+}
+
+void queries_end_silence(struct syncd *d, uint32_t host)
+{
+	struct query *echo = find_echo(d, host);
+
+	if (echo)
+		query_end(d, echo, -ECANCELED);
+}
+
+static bool is_overdue_echo(const struct syncd *d, const struct query *query)
+{
+	const int64_t asked_ms = query->deadline_ms - query->timeout_ms;
+
+	return query->is_echo && !query->ended && d->loop.now_ms >= asked_ms + ECHO_MS;
+}
+
+/* Reports a gathering's query to a silent host as unanswered. It goes on until its timeout, so that
+ * a host which answers in time still gets a change. */
+static void release_query(struct query *query)
+{
+	const struct query unanswered = {.host = query->host, .status = -ETIME};
+	query_done *done = query->done;
+
+	query->done = ignore_answer;
+	query->bytes_left = nullptr;
+	done(query->data, &unanswered, nullptr);
+}
+
+/* Callbacks only add queries at the head of the list, so it stays valid meanwhile. */
+static void release_from_silent_hosts(struct syncd *d)
+{
+	for (const struct query *echo = d->queries.asked; echo; echo = echo->next) {
+		if (!is_overdue_echo(d, echo))
+			continue;
+		for (struct query *query = d->queries.asked; query; query = query->next)
+			if (query->host == echo->host && query->bytes_left && !query->ended)
+				release_query(query);
+	}
+}
+
 static void turn_asked(struct syncd *d)
 {
 	struct query **at = &d->queries.asked;
@@ -365,12 +429,17 @@ static void turn_asked(struct syncd *d)
 				send_request_chunk(d, query, 0, true);
 			loop_wake(&d->loop, query->again_ms);
 			loop_wake(&d->loop, query->deadline_ms);
+			if (query->is_echo && !is_overdue_echo(d, query))
+				loop_wake(&d->loop,
+					  query->deadline_ms - query->timeout_ms + ECHO_MS);
 			at = &query->next;
 			continue;
 		}
 		/* Unlink the query first, since its callback may ask new requests. */
 		*at = query->next;
 		d->queries.nr_asked--;
+		if (query->status == -ETIMEDOUT && query->bytes_left)
+			ask_for_echo(d, query->host);
 		deliver(query);
 		query_free(query);
 		at = &d->queries.asked;
@@ -842,6 +911,7 @@ void query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeou
 	sync_each_member(d->cluster.sync, gather_member, gathering);
 	if (!gathering->waiting)
 		gathering_end(gathering);
+	loop_wake(&d->loop, d->loop.now_ms);
 }
 
 /* ---- Messages and turns ---------------------------------------------------------------------- */
@@ -864,6 +934,8 @@ bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr)
 		on_query_resume(d, from, &resume);
 	else
 		return false;
+	if (type == MESSAGE_ANSWER)
+		queries_end_silence(d, from);
 	return true;
 }
 
@@ -879,6 +951,7 @@ void queries_bulk_ready(struct syncd *d, uint32_t to)
 
 void queries_turn(struct syncd *d)
 {
+	release_from_silent_hosts(d);
 	turn_asked(d);
 	turn_served(d);
 }

@@ -66,7 +66,8 @@ int query_ask(struct syncd *d, uint32_t host, json_t *request, int64_t timeout_m
 
 /* Sends a request to `host`, to all hosts if it is 0, or to all but this one if it is QUERY_OTHERS.
  * The callback, which may be called at once, owns the result: a query_outcome_list as JSON. A dead
- * host has -EHOSTDOWN. This host must be in its cluster. */
+ * host has -EHOSTDOWN. One that has been silent since an earlier timeout is asked, but not waited
+ * for, and has -ETIME. This host must be in its cluster. */
 #define QUERY_OTHERS (-1)
 typedef void query_gathered(void *data, json_t *answers);
 void query_gather(struct syncd *d, int64_t host, json_t *request, int64_t timeout_ms,
@@ -80,6 +81,8 @@ size_t peer_request_bytes(const struct peer_request *request);
 /* Handles a request or an answer. Returns false for any other message. */
 bool queries_take(struct syncd *d, uint32_t from, const void *bytes, size_t nr);
 void queries_bulk_ready(struct syncd *d, uint32_t to);
+/* Lets gatherings wait for the host again, since it has been heard of. */
+void queries_end_silence(struct syncd *d, uint32_t host);
 /* Called once per event loop iteration. */
 void queries_turn(struct syncd *d);
 /* Cancels all of this host's requests, since the network stops. */

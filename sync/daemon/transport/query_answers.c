@@ -59,15 +59,13 @@ static void on_dfwd_reply(void *call, int status, const struct dfwd_reply *reply
 
 static void pass_to_dfwd(struct syncd *d, struct control_call *call)
 {
-	const bool is_monitoring =
-		call->operation == OPERATION(host_problems) ||
-		(call->operation == OPERATION(host_health) && !call->request->from);
 	int r;
 
 	control_passed_on(call);
-	/* If dfwd hangs, monitoring requests would soon use up the sender's quota of pending
-	 * requests. */
-	if (is_monitoring && dfwd_is_silent(d)) {
+	/* Nobody waits for a dfwd that hangs, but it still gets each change. */
+	if (dfwd_is_silent(d)) {
+		if (call->operation->writes)
+			dfwd_forward(d, call->request, nullptr, nullptr);
 		reject_for_dfwd(call, -ETIMEDOUT, "its dfwd does not answer");
 		return;
 	}
