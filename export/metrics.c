@@ -292,6 +292,24 @@ static void print_dfwd_counters(FILE *out, const char *instance)
 			failure->key, failure->value);
 }
 
+/* An alert finds a silent host's name in that host's last metrics, and its maintenance in those of
+ * the others. */
+static void print_maintenance(FILE *out, const char *instance,
+			      const struct found_problem_list *problems)
+{
+	_cleanup_free_ char *name = own_host_name(instance);
+
+	print_head(out, "dfw_host_info", "gauge", "This host's name in its cluster; always 1.");
+	if (name)
+		fprintf(out, "dfw_host_info{host=\"%s\"} 1\n", name);
+	print_head(out, "dfw_host_maintenance", "gauge",
+		   "The hosts that are in maintenance, and run no VM; always 1.");
+	list_for_each (problem, problems)
+		if (problem->name == PROBLEM_MAINTENANCE && problem->host &&
+		    vport_name_valid(problem->host))
+			fprintf(out, "dfw_host_maintenance{host=\"%s\"} 1\n", problem->host);
+}
+
 /* Prints the number of problems of each kind. The metrics on unprotected devices and on the flow
  * log need an answer from dfwd, and are absent without one. */
 static void print_problem_counts(FILE *out, const char *instance)
@@ -316,6 +334,7 @@ static void print_problem_counts(FILE *out, const char *instance)
 		fprintf(out, "dfw_problems{problem=\"%s\",severity=\"%s\"} %zu\n",
 			problem_kinds[k].name, problem_kinds[k].is_error ? "error" : "warning",
 			counts[k]);
+	print_maintenance(out, instance, &problems);
 	if (daemon_running(instance, DFWD) > 0 && r >= 0) {
 		print_gauge(out, "dfw_unguarded_devices",
 			    "Devices of guests that have no vport, and that no guard blocks.",

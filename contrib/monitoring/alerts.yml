@@ -4,14 +4,16 @@ groups:
   - name: dfw
     rules:
       # A target is dfw's if its job says so, or if it has served dfw's metrics. The last part finds
-      # one that service discovery has dropped.
+      # one that service discovery has dropped. A host in maintenance may be silent.
       - alert: DfwSilent
         expr: >-
-          up{job=~".*dfw.*"} == 0
+          (up{job=~".*dfw.*"} == 0
           or (up == 0 and on (job, instance) last_over_time(dfw_daemon_running[7d]))
           or on (job, instance)
           (last_over_time(dfw_daemon_running[1h]) unless dfw_daemon_running
-          unless on (job, instance) up)
+          unless on (job, instance) up))
+          unless on (job, instance)
+          (last_over_time(dfw_host_info[90d]) and on (host) dfw_host_maintenance)
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -20,7 +22,9 @@ groups:
             The host or its exporter is down, so no other alert of it can fire. See
             `systemctl status dfw-export@metrics` there.
       - alert: DfwdDown
-        expr: dfw_daemon_running == 0
+        expr: >-
+          dfw_daemon_running == 0
+          unless on (job, instance) (dfw_host_info and on (host) dfw_host_maintenance)
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -29,14 +33,17 @@ groups:
             The kernel goes on enforcing the last policy. VMs that start get no vport. See
             `journalctl -u dfwd`.
       - alert: DfwProblem
-        expr: dfw_problems{severity="error", problem!="vport-open"} > 0
+        expr: >-
+          dfw_problems{severity="error", problem!="vport-open"} > 0
+          unless (dfw_problems{problem=~"dfw(sync)?d-(down|silent)"} and on (job, instance)
+          (dfw_host_info and on (host) dfw_host_maintenance))
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: dfw on {{ $labels.instance }} reports {{ $labels.problem }}
           description: Run `dfwctl doctor` there. It names the host and the remedy.
       - alert: DfwWarning
-        expr: dfw_problems{severity="warning", problem!="unguarded"} > 0
+        expr: dfw_problems{severity="warning", problem!~"unguarded|maintenance"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:

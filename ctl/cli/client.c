@@ -186,6 +186,18 @@ static void report_missing_hosts(const struct invocation *call, const json_t *mi
 	}
 }
 
+static void report_hosts_in_maintenance(const struct invocation *call, json_t *hosts)
+{
+	static struct string_set reported;
+	const json_t *why;
+	const char *host;
+
+	json_object_foreach (hosts, host, why)
+		if (!dict_has(&lacking, host) && string_set_add(&reported, host))
+			fprintf(stderr, "note: %s: host %s is in maintenance: %s\n",
+				call->command->name, host, string_or(json_string_value(why), "?"));
+}
+
 struct dfw_context context_of(const struct invocation *call)
 {
 	const char *host = given_value(call, "--host");
@@ -204,6 +216,7 @@ enum exit_status take_call_reply(const struct invocation *call, const json_t *re
 	if (!reply)
 		return no_memory();
 	report_missing_hosts(call, json_object_get(reply, "missing"));
+	report_hosts_in_maintenance(call, json_object_get(reply, "in_maintenance"));
 	if (result)
 		*result = json_incref(json_object_get(reply, "result"));
 	if (json_object_get(reply, "result"))

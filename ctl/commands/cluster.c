@@ -1,8 +1,9 @@
 // SPDX-License-Identifier: GPL-2.0
-/* cluster status, takeover, leave: requests to dfwsyncd. */
+/* cluster status, maintenance, takeover, leave: requests to dfwsyncd. */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "libdfw/model/policy/bundle.h"
 #include "ops/cluster/cluster_contact.h"
 #include "ops/policy/preflight.h"
 #include "ctl/cli/client.h"
@@ -39,11 +40,15 @@ static void error_cell(struct table *table, const struct member_status *host)
 	const long long offset_ms = host->clock_offset_ms.value;
 	const char *direction = offset_ms > 0 ? "ahead" : "behind";
 	const char *error = string_or(host->error, "");
+	char until[32];
 
 	if (!host->error && host->cluster_log_lags)
 		error = "its cluster log differs";
 	if (host->revoked)
 		table_cell(table, COLOR_NONE, "revoked");
+	else if (member_is_excused(host))
+		table_cell(table, COLOR_NONE, "in maintenance until %s: %s",
+			   time_text(host->maintenance->until, until), host->maintenance->reason);
 	else if (host->certificate && host->certificate->expired)
 		table_cell(table, COLOR_YELLOW, "its certificate has expired");
 	else if (host->health.dfwd_silent)
@@ -160,6 +165,46 @@ static enum exit_status print_cluster(const struct invocation *call,
 	return print_hosts(call, &result->hosts);
 }
 RESULT_PRINTER(cluster_status, print_cluster);
+
+/* ---- maintenance ----------------------------------------------------------------------------- */
+
+static enum exit_status print_maintenance(const struct invocation *,
+					  const struct maintenance_result *result)
+{
+	const struct host_maintenance *maintenance = result->maintenance;
+	char until[32];
+
+	if (!maintenance) {
+		printf("host %s is not in maintenance\n", result->host);
+		return EXIT_DONE;
+	}
+	printf("host %s is in maintenance until %s\n", result->host,
+	       time_text(maintenance->until, until));
+	if (maintenance->running)
+		puts("VMs still run on it, so its absence is an error until they have left or "
+		     "stopped");
+	if (result->writer)
+		puts("it writes the policy: run `dfwctl cluster takeover` on another operator "
+		     "host");
+	return EXIT_DONE;
+}
+RESULT_PRINTER(cluster_maintenance, print_maintenance);
+
+static const struct option_spec maintenance_options[] = {
+	TEXT_OPTION("--reason", "TEXT", "why the host is in maintenance"),
+	DURATION_OPTION("--for", "TIME", "for how long, such as 2h; at most 90 days"),
+	{.name = "--end", .help = "end its maintenance now"},
+};
+
+const struct command cluster_maintenance_command = {
+	.name = "cluster maintenance",
+	.argument = {.name = "HOST", .help = "name of the host", .check = check_vport},
+	OPTIONS(maintenance_options),
+	.details = "Its absence then fails no change, status or list of live state, unless a VM "
+		   "runs on it. Histories, and the revocation of a token, still exit with 4.",
+	.operation = "cluster-maintenance",
+	.print = print_maintenance_stub,
+};
 
 /* ---- takeover, leave ------------------------------------------------------------------------- */
 

@@ -118,23 +118,24 @@
 	X(api_stop)     \
 	X(api_certificate)
 
-#define CLUSTER_COMMANDS(X) \
-	X(cluster_init)     \
-	X(cluster_invite)   \
-	X(cluster_pending)  \
-	X(cluster_request)  \
-	X(cluster_join)     \
-	X(cluster_revoke)   \
-	X(cluster_forget)   \
-	X(cluster_renew)    \
-	X(cluster_adopt)    \
-	X(cluster_rotate)   \
-	X(cluster_status)   \
-	X(sync_status)      \
-	X(sync_counters)    \
-	X(cluster_takeover) \
-	X(cluster_store)    \
-	X(cluster_address)  \
+#define CLUSTER_COMMANDS(X)    \
+	X(cluster_init)        \
+	X(cluster_invite)      \
+	X(cluster_pending)     \
+	X(cluster_request)     \
+	X(cluster_join)        \
+	X(cluster_revoke)      \
+	X(cluster_forget)      \
+	X(cluster_renew)       \
+	X(cluster_adopt)       \
+	X(cluster_rotate)      \
+	X(cluster_status)      \
+	X(sync_status)         \
+	X(sync_counters)       \
+	X(cluster_maintenance) \
+	X(cluster_takeover)    \
+	X(cluster_store)       \
+	X(cluster_address)     \
 	X(cluster_leave)
 
 #define MIGRATE_COMMANDS(X) \

@@ -80,6 +80,14 @@ const struct operation operation_cluster_takeover = {
 	.runner = IN_DFWSYNCD,
 };
 
+const struct operation operation_cluster_maintenance = {
+	.name = "cluster-maintenance",
+	.help = "let a host be absent for a while",
+	.signature = signature_of_cluster_maintenance,
+	.writes = true,
+	.runner = IN_DFWSYNCD,
+};
+
 RECORD_DEFINE(membership_change, MEMBERSHIP_CHANGE_FIELDS);
 
 const struct operation operation_membership_check = {

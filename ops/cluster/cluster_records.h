@@ -22,7 +22,9 @@
 	F(optional_rpc_reply, reply, VIEWER, "if the operation has run and failed",     \
 	  .omit_empty = true)                                                           \
 	F(i64, took_us, VIEWER, "the round-trip time")                                  \
-	F(i64, at_us, VIEWER, "the arrival of the answer, by CLOCK_MONOTONIC")
+	F(i64, at_us, VIEWER, "the arrival of the answer, by CLOCK_MONOTONIC")          \
+	F(boolean, excused, VIEWER,                                                     \
+	  "it has no answer, but is in maintenance and has no running VM", .omit_empty = true)
 RECORD_DECLARE(query_outcome, QUERY_OUTCOME_FIELDS);
 
 #define ASK_ARGUMENTS_FIELDS(F)                                                    \
@@ -96,6 +98,12 @@ enum member_liveness {
 };
 ENUM_DECLARE(member_liveness);
 
+#define HOST_MAINTENANCE_FIELDS(F)                                  \
+	F(string, reason, VIEWER, "why the host is in maintenance") \
+	F(i64, until, VIEWER, "its end, in seconds since 1970")     \
+	F(u32, running, VIEWER, "vports of VMs that ran on the host at its last report")
+RECORD_DECLARE(host_maintenance, HOST_MAINTENANCE_FIELDS);
+
 #define MEMBER_STATUS_FIELDS(F)                                                                 \
 	F(string, host, VIEWER, "its name, or its id if the name is not known yet")             \
 	F(u32, id, VIEWER, "its number in certificates")                                        \
@@ -123,13 +131,21 @@ ENUM_DECLARE(member_liveness);
 	F(optional_string, error, VIEWER,                                                       \
 	  "why the host does not follow or answer; null: there is no problem")                  \
 	F(optional_i64, clock_offset_ms, VIEWER,                                                \
-	  "its clock minus the median of the hosts' clocks", .omit_empty = true)
+	  "its clock minus the median of the hosts' clocks", .omit_empty = true)                \
+	F(optional_host_maintenance, maintenance, VIEWER, "only during `cluster maintenance`",  \
+	  .omit_empty = true)
 RECORD_DECLARE(member_status, MEMBER_STATUS_FIELDS);
 
 /* Whether the member has reported its own health. */
 static inline bool member_has_answered(const struct member_status *member)
 {
 	return member->health.version && member->health.version[0];
+}
+
+/* Whether the host may be absent: it is in maintenance, and no VM runs on it. */
+static inline bool member_is_excused(const struct member_status *member)
+{
+	return member->maintenance && !member->maintenance->running;
 }
 
 /* Whether the host still belongs to the cluster, even if it is down. */
@@ -256,6 +272,20 @@ RECORD_DECLARE(cluster_takeover, CLUSTER_TAKEOVER_FIELDS);
 #define CLUSTER_LEAVE_ARGUMENTS_FIELDS(F) F(force, force, OPERATOR, FORCE_HELP)
 RECORD_DECLARE(cluster_leave_arguments, CLUSTER_LEAVE_ARGUMENTS_FIELDS);
 
+#define MAINTENANCE_ARGUMENTS_FIELDS(F)                                  \
+	F(string, name, OPERATOR, "name of the host", .required = true)  \
+	F(optional_string, reason, OPERATOR, "why it is in maintenance") \
+	F(u32, for_s, OPERATOR, "for how long")                          \
+	F(boolean, end, OPERATOR, "end its maintenance now")
+RECORD_DECLARE(maintenance_arguments, MAINTENANCE_ARGUMENTS_FIELDS);
+
+#define MAINTENANCE_RESULT_FIELDS(F)                                                             \
+	F(string, host, VIEWER, "name of the host")                                              \
+	F(optional_host_maintenance, maintenance, VIEWER, "its maintenance; null: it has ended") \
+	F(boolean, writer, VIEWER, "true: it writes the policy")
+RECORD_DECLARE(maintenance_result, MAINTENANCE_RESULT_FIELDS);
+
+OPERATION_DECLARE(cluster_maintenance, maintenance_arguments, maintenance_result);
 OPERATION_DECLARE(cluster_takeover, cluster_takeover_arguments, cluster_takeover);
 OPERATION_DECLARE(cluster_leave, cluster_leave_arguments, empty);
 OPERATION_DECLARE(leave_now, empty, empty);

@@ -169,6 +169,7 @@ static int drop_tokens(const struct dfw_context *context, struct arena *arena,
 	if (r < 0 && !awaited.published.entry)
 		return r;
 	wait_for_change(&all, awaited, SPREAD_MS);
+	reply_needs_all_hosts(&all);
 	json_array_foreach (json_object_get(all.reply, "missing"), i, absent)
 		reply_lacks(context, json_text(absent, "host"),
 			    "accepts the token until it reaches another host");

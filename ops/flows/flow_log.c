@@ -274,6 +274,7 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	r = operation_gather(host_flow_log, context, arena, request, &answers);
 	if (r < 0)
 		return r;
+	reply_needs_all_hosts(context);
 	*log = unpack_reports(context, arena, string_or(selection->sum_by, "vport"), &answers);
 	refuse_foreign_rows(context->instance, &log->rows);
 

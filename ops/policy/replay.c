@@ -417,6 +417,7 @@ static bool read_all_hits(const struct dfw_context *context, struct arena *arena
 
 	own.reply = arena_take_json(arena, json_object());
 	r = operation_invoke(rules, &own, arena, NULL, rules);
+	reply_needs_all_hosts(&own);
 	failure_forget();
 	return r == 0 && !json_object_get(own.reply, "missing");
 }

@@ -458,6 +458,8 @@ static int list_rule_sums(const struct dfw_context *context, struct arena *arena
 
 	if (r < 0)
 		return r;
+	if (arguments->unused_ms.set)
+		reply_needs_all_hosts(context);
 	if (!arguments->vport)
 		policy = policy_enforced(context->instance, 0);
 	sum_policy(&sums, policy);

@@ -248,6 +248,7 @@ void schema_add(json_t *schema, const struct operation *row);
  *   "errors"   lines "FILE:LINE:COLUMN: text", if a text has errors
  *   "daemon"   the daemon that has reported the error, if any
  *   "missing"  [{"host", "error"}]: the hosts that the result lacks. "host" is null for all others.
+ *   "in_maintenance"  {HOST: error}: further absent hosts, on which no VM runs
  */
 enum dfw_status dfw_call(const struct dfw_context *context, const char *name, json_t *arguments,
 			 json_t **reply);
@@ -290,6 +291,8 @@ void reply_lacks(const struct dfw_context *context, const char *host, const char
  * `why`. */
 void reply_lacks_coded(const struct dfw_context *context, const char *host,
 		       const struct coded_error *error, const char *why);
+/* Makes the hosts in maintenance that have not answered count as missing, as a history must. */
+void reply_needs_all_hosts(const struct dfw_context *context);
 /* Returns the status that belongs to a result of dfw_run(). */
 enum dfw_status status_of(int r);
 /* Returns a copy of the context that addresses only the host from which an answer came. */

@@ -52,6 +52,24 @@ void reply_lacks(const struct dfw_context *context, const char *host, const char
 	reply_lacks_coded(context, host, CODED(OTHER), why);
 }
 
+/* Notes a host in maintenance, whose absence leaves the reply complete. */
+static void reply_excuses(const struct dfw_context *context, const char *host, const char *why)
+{
+	if (!json_object_get(context->reply, "in_maintenance"))
+		json_object_set_new(context->reply, "in_maintenance", json_object());
+	json_object_set_new(json_object_get(context->reply, "in_maintenance"), host,
+			    json_string(why));
+}
+
+void reply_needs_all_hosts(const struct dfw_context *context)
+{
+	const json_t *why;
+	const char *host;
+
+	json_object_foreach (json_object_get(context->reply, "in_maintenance"), host, why)
+		reply_lacks_coded(context, host, CODED(HOST_DOWN), json_string_value(why));
+}
+
 struct dfw_context context_at(const struct dfw_context *context, const struct answer_origin *origin)
 {
 	struct dfw_context at = *context;
@@ -312,7 +330,9 @@ static int answer_everywhere(struct routing *call)
 	if (here < 0 && !call->answers.nr)
 		return failure_restore(&own);
 	list_for_each (outcome, &outcomes)
-		if (!outcome->answer)
+		if (outcome->excused)
+			reply_excuses(call->context, outcome->host, outcome_error(outcome));
+		else if (!outcome->answer)
 			add_unanswered(call, outcome);
 	if (here < 0)
 		reply_lacks_coded(call->context, call->name, &own.error, own.text);

@@ -216,6 +216,9 @@
 	  "A host is down or cut off, and receives no changes.", \
 	  "start the host and its dfwsyncd, or repair the network; revoke a host that is lost " \
 	  "for good") \
+	X(MAINTENANCE, "maintenance", false, \
+	  "A host is in maintenance and runs no VM, so it may be absent.", \
+	  "afterwards, run `dfwctl cluster maintenance HOST --end`") \
 	X(HOST_SILENT, "host-silent", true, \
 	  "A host does not answer, so its state is unknown.", \
 	  "if it lasts, check the host's load, its daemons and the network") \

@@ -441,7 +441,14 @@ static void judge_living_host(struct findings at, const struct member_status *ho
 
 static void judge_host(struct findings at, const struct member_status *host)
 {
+	char until[32];
+
 	judge_identity(at, host);
+	if (member_is_excused(host))
+		add_problem(at, PROBLEM_MAINTENANCE, "it is in maintenance until %s: %s%s",
+			    time_text(host->maintenance->until, until), host->maintenance->reason,
+			    host->writer ? "; it writes the policy, see `dfwctl cluster takeover`"
+					 : "");
 	if (host->other_protocol)
 		add_problem(at, PROBLEM_HOST_DOWN,
 			    "its release has another protocol, so it receives no changes: finish "
@@ -450,7 +457,8 @@ static void judge_host(struct findings at, const struct member_status *host)
 		judge_living_host(at, host);
 	else
 		add_problem(at, PROBLEM_HOST_DOWN,
-			    "it is down or cut off, and receives no changes%s",
+			    "it is down or cut off, and receives no changes%s%s",
+			    host->maintenance ? "; VMs ran on it despite its maintenance" : "",
 			    host->writer ? "; it writes the policy, see `dfwctl cluster takeover`"
 					 : "");
 }
@@ -487,7 +495,8 @@ static void judge_isolation(struct findings here, const struct member_status_lis
 			continue;
 		if (host->state != MEMBER_IS_DEAD || host->other_protocol)
 			return;
-		down++;
+		if (!member_is_excused(host))
+			down++;
 	}
 	if (down)
 		add_problem(here, PROBLEM_ISOLATED,
@@ -524,6 +533,9 @@ static void judge_ca(struct findings at, const char *instance, const struct clus
 	list_for_each (host, &cluster->hosts) {
 		if (!member_belongs(host))
 			continue;
+		/* It may have the CA, and will return. */
+		if (host->state == MEMBER_IS_DEAD && member_is_excused(host))
+			return;
 		if (host->state == MEMBER_IS_DEAD)
 			nr_down++;
 		else
@@ -714,6 +726,29 @@ static void judge_missing_report(struct findings at, const struct query_outcome 
 			    string_or(entry->error, "?"));
 }
 
+static bool is_absence(enum problem problem)
+{
+	return problem == PROBLEM_HOST_DOWN || problem == PROBLEM_HOST_SILENT ||
+	       problem == PROBLEM_DFWD_DOWN || problem == PROBLEM_DFWD_SILENT ||
+	       problem == PROBLEM_LAG || problem == PROBLEM_UNCHECKED;
+}
+
+/* Removes the problems that only tell of the absence of hosts in maintenance. */
+static void excuse_absences(struct found_problem_list *problems,
+			    const struct member_status_list *hosts)
+{
+	list_for_each (host, hosts) {
+		size_t nr_kept = 0;
+
+		if (host->self || !member_is_excused(host))
+			continue;
+		list_for_each (problem, problems)
+			if (!is_absence(problem->name) || !streq(problem->host, host->host))
+				problems->items[nr_kept++] = *problem;
+		problems->nr = nr_kept;
+	}
+}
+
 /* Whether a working host seems to lack a change, and names no reason for it. */
 static bool is_change_under_way(const struct cluster_status *cluster)
 {
@@ -779,6 +814,7 @@ static int ask_cluster(const struct dfw_context *context, struct findings here,
 	}
 	note_parts(here, &status->followers, &parts);
 	judge_parts(here, &parts);
+	excuse_absences(here.list, &cluster.hosts);
 	return r;
 }
 

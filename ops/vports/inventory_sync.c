@@ -68,6 +68,12 @@ static bool pause_waiting(struct waiting *waiting)
 	return true;
 }
 
+static void add_lagging(struct waiting *waiting, const char *host, const char *why)
+{
+	*list_push(waiting->arena, &waiting->lagging) = (struct string_entry){
+		arena_strdup(waiting->arena, host), arena_strdup(waiting->arena, why)};
+}
+
 /* A NULL `host` stands for all others. */
 static void name_host(struct waiting *waiting, const char *host, const struct coded_error *error,
 		      const char *why)
@@ -78,9 +84,7 @@ static void name_host(struct waiting *waiting, const char *host, const struct co
 	if (is_owner || waiting->change->has_machines)
 		reply_lacks_coded(waiting->context, host, error, why);
 	else
-		*list_push(waiting->arena, &waiting->lagging) =
-			(struct string_entry){arena_strdup(waiting->arena, string_or(host, "*")),
-					      arena_strdup(waiting->arena, why)};
+		add_lagging(waiting, string_or(host, "*"), why);
 }
 
 /* Waits until the change is in this host's cluster log. Returns 0 or fail(). */
@@ -127,7 +131,9 @@ static bool judge_outcome(struct waiting *waiting, const struct query_outcome *o
 		return false;
 	if (outcome->answer)
 		why = "its dfwd does not answer";
-	if (outcome->status == -EHOSTDOWN)
+	if (outcome->excused)
+		add_lagging(waiting, outcome->host, why);
+	else if (outcome->status == -EHOSTDOWN)
 		name_host(waiting, outcome->host, CODED(HOST_DOWN), outcome->error);
 	else
 		name_host(waiting, outcome->host, CODED(HOST_LAGS), why);

@@ -124,7 +124,7 @@ static const char *const without_examples[] = {
 	"cluster-log-append", "host-flow-kill", "machine-write", "vm-set-here",
 	/* These deny no packet. */
 	"token-add", "token-revoke", "token-resume", "token-store", "token-drop", "shutdown",
-	"dfwd-exit", "follower-forget", "vm-forget", "vm-settle",
+	"dfwd-exit", "follower-forget", "vm-forget", "vm-settle", "cluster-maintenance",
 	/* The platform has decided it. */
 	"follower-write",
 	/* See test_membership(). */

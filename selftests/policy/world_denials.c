@@ -1526,7 +1526,7 @@ static const struct {
 	{"vm-settle", "by it the operator decides on a doubtful VM; see world_identity.c"},
 	{"policy-edit", "it writes as policy-apply does"},
 	{"capture token-add token-revoke token-resume token-store token-drop vport-grant "
-	 "vport-confirm vm-forget",
+	 "vport-confirm vm-forget cluster-maintenance",
 	 "it takes no denial away"},
 	{"shutdown dfwd-exit", "it ends a daemon as `restart` does, or enforcement as it says"},
 	{"uplink-add uplink-set uplink-del", "a vport decides again all that an uplink passes"},

@@ -156,6 +156,10 @@ tests:
       - {series: 'dfw_daemon_running{job="hosts",instance="dropped"}', values: '1x4 stale'}
       - {series: 'up{job="hosts",instance="well"}', values: '1x30'}
       - {series: 'dfw_daemon_running{job="hosts",instance="well"}', values: '1x30'}
+      - {series: 'up{job="dfw",instance="serviced"}', values: '1x4 0x25'}
+      - {series: 'dfw_host_info{job="dfw",instance="serviced",host="s"}', values: '1x4 stale'}
+      - {series: 'dfw_host_info{job="hosts",instance="dies",host="d"}', values: '1x4 stale'}
+      - {series: 'dfw_host_maintenance{job="hosts",instance="well",host="s"}', values: '_x9 1x21'}
       - {series: 'up{job="printers",instance="other"}', values: '0x30'}
       - {series: '$drops{instance="first",reason="flow-memory"}', values: '_x25 5000x5'}
       - {series: '$drops{instance="again",reason="flow-memory"}', values: '7x25 9x5'}

@@ -423,6 +423,7 @@ void redact_errors(const struct scope *scope, json_t *reply)
 		json_object_del(reply, "errors");
 		json_object_del(reply, "unreported");
 	}
+	json_object_del(reply, "in_maintenance");
 	redact_error(scope, reply);
 	json_array_foreach (json_object_get(reply, "missing"), i, missing)
 		redact_error(scope, missing);

@@ -100,6 +100,7 @@ static const struct right rights[] = {
 	{.operation = "sync-counters"},
 	{.operation = "cluster-status"},
 	{.operation = "cluster-takeover"},
+	{.operation = "cluster-maintenance"},
 	{.operation = "cluster-leave"},
 	{.operation = "shutdown"},
 

@@ -78,6 +78,7 @@ const TITLES = new Map(
     'migrate-rollback': 'Cancel a live migration',
     'cluster-reload': "Reload the cluster's settings",
     'cluster-log-append': 'Record a decision of the cluster',
+    'cluster-maintenance': 'Begin or end the maintenance of a host',
     'cluster-takeover': 'Take over as the writer of the policy',
     'cluster-leave': 'Leave the cluster',
     'recovery-force': 'Stop waiting for the other hosts',

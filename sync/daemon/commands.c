@@ -14,6 +14,7 @@
 #include "sync/daemon/commands.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/log/followers.h"
+#include "sync/daemon/log/maintenance.h"
 #include "sync/daemon/vports/forward.h"
 
 /* ---- status ---------------------------------------------------------------------------------- */
@@ -180,8 +181,16 @@ SYNCD_SERVES(registry_list, list_registry);
 #define ASK_MS	     5000
 #define ASK_WRITE_MS 25000 /* less than CLIENT_REPLY_MS */
 
-static void on_answers(void *call, json_t *answers)
+static void on_answers(void *data, json_t *answers)
 {
+	struct control_call *call = data;
+	json_t *outcome;
+	size_t i;
+
+	json_array_foreach (answers, i, outcome)
+		if (json_number(outcome, "status") < 0 &&
+		    maintenance_excuses(call->daemon, (uint32_t)json_number(outcome, "id")))
+			json_object_set_new(outcome, "excused", json_true());
 	control_done(call, answers);
 }
 

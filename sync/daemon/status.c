@@ -10,6 +10,7 @@
 #include "ops/policy/preflight.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
+#include "sync/daemon/log/maintenance.h"
 #include "sync/daemon/log/tokens.h"
 #include "common/base/sorted.h"
 
@@ -102,6 +103,7 @@ static struct member_status *add_host(struct status_call *status, uint32_t id, c
 		.address = arena_strdup(arena, address),
 		.self = id == d->cluster.host,
 		.writer = id == status->manifest.writer,
+		.maintenance = maintenance_of(d, arena, id),
 	};
 	set_progress(status, host, info);
 	/* A host without a name has published nothing yet. */

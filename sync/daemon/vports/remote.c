@@ -514,6 +514,14 @@ static void note_dead_host(void *any_dead, const struct member_record *member)
 		*(bool *)any_dead = true;
 }
 
+static bool is_excused(const struct cluster_status *status, uint32_t id)
+{
+	list_for_each (host, &status->hosts)
+		if (host->id == id)
+			return member_is_excused(host);
+	return false;
+}
+
 void remote_count(const struct syncd *d, struct optional_i64 resolved,
 		  struct cluster_status *status)
 {
@@ -526,7 +534,8 @@ void remote_count(const struct syncd *d, struct optional_i64 resolved,
 		sync_each_vport(d->cluster.sync, collect_remote, &all);
 	for (size_t i = 0; i < all.nr; i++) {
 		conflicts += all.items[i].removed;
-		lost += all.items[i].host->dead;
+		if (all.items[i].host->dead && !is_excused(status, all.items[i].entry.host))
+			lost++;
 	}
 	status->conflicts = conflicts;
 	status->lost_vports = lost;
