@@ -166,6 +166,11 @@ bool answer_was_incomplete(void)
 	return dict_size(&lacking) > 0;
 }
 
+void note_incomplete_answer(void)
+{
+	string_set_add(&lacking, "");
+}
+
 void forget_missing_hosts(void)
 {
 	dict_clear(&lacking);

@@ -95,5 +95,7 @@ void catch_interrupts(void);
 bool answer_was_incomplete(void);
 /* Makes the next call report the hosts that do not answer, even if they were reported before. */
 void forget_missing_hosts(void);
+/* Makes the command exit with EXIT_INCOMPLETE, although no host is missing. */
+void note_incomplete_answer(void);
 
 #endif

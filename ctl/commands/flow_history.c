@@ -8,6 +8,7 @@
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
+#include "ctl/cli/output.h"
 #include "ctl/commands/policy.h"
 
 /* Adds the cell for a source or destination. A host name comes from a DNS answer, which may be
@@ -181,6 +182,23 @@ static enum exit_status print_flow_history(const struct invocation *call,
 }
 RESULT_PRINTER(flow_history, print_flow_history);
 
+/* The API has a limit of its own, which the user has not asked for. */
+static enum exit_status run_flow_history(const struct invocation *call)
+{
+	_cleanup_json_ json_t *result = nullptr;
+	enum exit_status status = call_command(call, &result);
+
+	if (status != EXIT_DONE)
+		return status;
+	if (call->json)
+		status = print_json(json_incref(result));
+	else
+		status = print_flow_history_stub(call, result);
+	if (json_number(result, "more") && !given(call, "--most"))
+		note_incomplete_answer();
+	return status;
+}
+
 static const struct option_spec flow_history_options[] = {
 	FLOW_LOG_OPTIONS("aggregate vports by vport, tag, tag:KEY,KEY..., or their first group"),
 	TEXT_OPTION("--outside", "HOW",
@@ -188,7 +206,8 @@ static const struct option_spec flow_history_options[] = {
 		    "policy's groups, too) or group (all unnamed addresses share one row)"),
 	FILTER_OPTIONS,
 	TEXT_OPTION("--verdict", "VERDICT", "only allowed, denied or monitored traffic"),
-	COUNT_OPTION("--most", "only the N rows with most flows (10000)", .key = "limit"),
+	COUNT_OPTION("--most", "only the N rows with most flows (all; 10000 with --server)",
+		     .key = "limit"),
 	HOST_OPTION,
 };
 
@@ -198,5 +217,5 @@ const struct command flow_history_command = {
 	.details = "See THE FLOW LOG in dfwd(8). A connection between two vports counts once, "
 		   "under their current names and tags. --port selects the destination port.",
 	.operation = "flow-history",
-	.print = print_flow_history_stub,
+	.run = run_flow_history,
 };

@@ -510,14 +510,68 @@ int64_t flow_db_start(const struct flow_db *database)
 	return sooner_of(database->since, database->now);
 }
 
+/* Returns 0, 1 if the reader wants no more, or an error. */
+static int pass_sums(struct db_query *sums, const struct flow_db_reader *reader)
+{
+	while (db_next(sums)) {
+		const struct stored_aggregate sum = read_sum(sums);
+
+		if (!reader->each(&sum, reader->data))
+			return 1;
+	}
+	return sums->error;
+}
+
+/* Advances to the next period and vport that have sums. Returns 1, 0 at the end, or an error. */
+static int seek_next_vport(struct db *db, int64_t span, int64_t *start, int64_t *vport)
+{
+	_cleanup_query_ struct db_query next =
+		db_query(db,
+			 "SELECT start, vport FROM sums WHERE span = ? AND (start, vport) >= (?, ?)"
+			 " ORDER BY start, vport LIMIT 1",
+			 DB_INT(span), DB_INT(*start), DB_INT(*vport + 1));
+
+	if (!db_next(&next))
+		return next.error;
+	*start = db_int(&next, 0);
+	*vport = db_int(&next, 1);
+	return 1;
+}
+
+/* The primary key leads past the unwanted rows, so these cost nothing. */
+static int read_by_vport(struct db *db, int64_t span, int64_t since, int64_t until,
+			 const struct flow_db_reader *reader)
+{
+	int64_t start = since - span + 1, vport = -1;
+
+	for (;;) {
+		_cleanup_query_ struct db_query sums = {};
+		enum aggregate_class highest = CLASS_UNANSWERED;
+		int r = seek_next_vport(db, span, &start, &vport);
+
+		if (r <= 0)
+			return r;
+		if (reader->wants_answered(vport, reader->data))
+			highest = CLASS_INSIDE;
+		sums = db_query(db,
+				"SELECT * FROM sums WHERE span = ? AND start = ? AND vport = ?"
+				" AND side IN (0, 1) AND class <= ? AND last >= ? AND first <= ?",
+				DB_INT(span), DB_INT(start), DB_INT(vport), DB_INT(highest),
+				DB_INT(since), DB_INT(until));
+		r = pass_sums(&sums, reader);
+		if (r != 0)
+			return MIN(r, 0);
+	}
+}
+
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
-		 void (*lost)(enum flow_log_loss reason, struct loss loss, void *data),
-		 bool (*each)(const struct stored_aggregate *sum, void *data), void *data)
+		 const struct flow_db_reader *reader)
 {
 	const int64_t oldest = database->now - (int64_t)database->days * DAY;
 	_cleanup_query_ struct db_query losses = {};
 	_cleanup_query_ struct db_query sums = {};
 	size_t n = 0;
+	int r;
 
 	while (n + 1 < ARRAY_SIZE(spans) &&
 	       since < database->now - kept_periods(database, n) * spans[n])
@@ -531,19 +585,17 @@ int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
 		const struct loss loss = {db_int(&losses, 1), db_int(&losses, 2),
 					  db_int(&losses, 3)};
 
-		lost((uint64_t)db_int(&losses, 0) % NR_LOSSES, loss, data);
+		reader->lost((uint64_t)db_int(&losses, 0) % NR_LOSSES, loss, reader->data);
 	}
 	if (losses.error < 0)
 		return note_error(database, losses.error);
+	if (reader->wants_answered)
+		return note_error(database,
+				  read_by_vport(database->db, spans[n], since, until, reader));
 	sums = db_query(database->db,
 			"SELECT * FROM sums"
 			" WHERE span = ?1 AND start > ?2 - ?1 AND last >= ?2 AND first <= ?3",
 			DB_INT(spans[n]), DB_INT(since), DB_INT(until));
-	while (db_next(&sums)) {
-		const struct stored_aggregate sum = read_sum(&sums);
-
-		if (!each(&sum, data))
-			break;
-	}
-	return note_error(database, sums.error);
+	r = pass_sums(&sums, reader);
+	return note_error(database, MIN(r, 0));
 }

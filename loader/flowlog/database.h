@@ -55,11 +55,19 @@ int flow_db_write(struct flow_db *database, struct batch *batch,
  * position refers to the datapath's counters, so it is deleted instead if the datapath is new.
  * Then *was_cut_off is set if the previous dfwd had not finished writing, as in a power loss. */
 struct scan_marks *flow_db_resume(const char *path, bool new_datapath, bool *was_cut_off);
+
+struct flow_db_reader {
+	void (*lost)(enum flow_log_loss reason, struct loss loss, void *data);
+	bool (*each)(const struct stored_aggregate *sum, void *data);
+	/* Optional. If it returns false, that vport's answered aggregates are not even read. */
+	bool (*wants_answered)(int64_t vport, void *data);
+	void *data;
+};
+
 /* Calls `lost` for each record of missed flows between `since` and `until`, in seconds since 1970.
  * Then calls `each` for the aggregates with flows in that range, until it returns false. */
 int flow_db_read(struct flow_db *database, int64_t since, int64_t until,
-		 void (*lost)(enum flow_log_loss reason, struct loss loss, void *data),
-		 bool (*each)(const struct stored_aggregate *sum, void *data), void *data);
+		 const struct flow_db_reader *reader);
 /* Returns the earliest time that the open database covers. */
 int64_t flow_db_start(const struct flow_db *database);
 /* Returns the vport as it was stored last, in the arena. */

@@ -496,7 +496,8 @@ int flow_log_ask(struct flow_log *log, const struct flow_log_request *request, b
 	size_t nr_untrusted = 0;
 
 	if (!is_enabled(log))
-		return fail(-EIO, "no flow log is kept: history-days is 0");
+		return with_code(CODED(RECORDS_LOST),
+				 fail(-EIO, "no flow log is kept: history-days is 0"));
 	for (size_t i = 0; i < MAX_QUERIES; i++) {
 		if (log->queries[i] && log->queries[i]->untrusted)
 			nr_untrusted++;

@@ -20,7 +20,9 @@
 #include "policy/language/model.h"
 #include "policy/language/services.h"
 #include "libdfw/model/vports/machines.h"
+#include "common/base/hash.h"
 #include "loader/flowlog/query.h"
+#include "loader/flowlog/sieve.h"
 
 #define MAX_MEMBERS	1024 /* a group with more added members is not used to name peers */
 #define MAX_LINES	200000
@@ -29,6 +31,11 @@
 #define TFTP_PORT	69
 #define MAX_KEYS	64
 #define MAX_NAME_GROUPS 16
+
+/* The first pages of all hosts come at once, and dfwsyncd takes at most 32 MiB of them. */
+constexpr size_t FIRST_PAGES_BYTES = 24 << 20;
+constexpr size_t PAGE_BYTES = 5 << 20;
+constexpr size_t LONG_ROW_BYTES = 4096;
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
 
@@ -122,6 +129,7 @@ struct answer_line {
 	bool recreated; /* it includes a deleted vport whose MAC was reused */
 	int64_t first, last, flows, bytes;
 	struct aggregate_sample sample;
+	uint32_t place; /* decides its page */
 };
 
 /* The use of a tag's key in the cluster. */
@@ -143,6 +151,9 @@ struct answering {
 	struct flow_db *database;
 	struct cluster_copy *cluster;
 	const struct flow_log_arguments *query;
+	const struct flow_log_request *request;
+	struct sieve sieve;
+	uint32_t first_place, last_place; /* only the lines between these are kept */
 	const bool *abandoned;
 	struct arena arena;
 	const char *by; /* how vports are grouped: "vport", "group" or "tag:KEY,.." */
@@ -546,13 +557,34 @@ static void take_loss(enum flow_log_loss reason, struct loss loss, void *data)
 	loss_add(gap, loss);
 }
 
+static uint64_t hash_text(uint64_t hash, const char *text)
+{
+	return hash_bytes(hash, text, strlen(text));
+}
+
+/* Pages are ranges of this hash. It is the same in each query, so no row is skipped or repeated
+ * while the log grows. */
+static uint32_t place_of_line(const struct line_key *key)
+{
+	uint64_t hash = hash_text(hash_text(0, key->vport->end.name), key->peer->end.name);
+
+	hash = hash_bytes(hash, &key->remote, sizeof(key->remote));
+	hash = hash_word(hash_word(hash, (uint64_t)key->period), (uint64_t)key->receiver);
+	return (uint32_t)hash_mix(hash_word(hash, (uint32_t)key->port));
+}
+
 static void add_to_line(struct answering *a, const struct line_key *key,
 			const struct stored_aggregate *sum, bool recreated)
 {
-	struct answer_line *line = hash_table_find(&a->lines, key, sizeof(*key));
-	const char *rule = one_text(a, sum->rule);
+	const uint32_t place = place_of_line(key);
+	struct answer_line *line;
+	const char *rule;
 	size_t n = 0;
 
+	if (place < a->first_place || place > a->last_place)
+		return;
+	line = hash_table_find(&a->lines, key, sizeof(*key));
+	rule = one_text(a, sum->rule);
 	if (!line && a->list.nr == MAX_LINES) {
 		a->more++;
 		return;
@@ -560,7 +592,7 @@ static void add_to_line(struct answering *a, const struct line_key *key,
 	if (!line) {
 		line = *list_push(&a->arena, &a->list) =
 			arena_new(&a->arena, struct answer_line, 1);
-		*line = (struct answer_line){.key = *key, .first = sum->first};
+		*line = (struct answer_line){.key = *key, .first = sum->first, .place = place};
 		hash_table_add(&a->arena, &a->lines, &line->key, sizeof(*key), line);
 	}
 	/* Add the rule to the row's list. If that is full, overwrite its last entry: aggregates
@@ -658,6 +690,9 @@ static bool take_aggregate(const struct stored_aggregate *sum, void *data)
 	vport = known_vport_of(a, sum->vport);
 	key.vport = vport->label;
 	peer = known_peer_of(a, sum);
+	if (a->sieve.nr && !sieve_takes(&a->sieve, sum, vport->now, peer ? peer->now : nullptr,
+					is_multicast_sum(sum)))
+		return !__atomic_load_n(a->abandoned, __ATOMIC_RELAXED);
 	key.peer = peer ? peer->label : outsider_of(a, sum);
 	add_destination(a, sum, &key);
 	key.foreign = has_foreign_address(sum, vport->now);
@@ -722,6 +757,32 @@ static void read_policy_of_groups(struct answering *a)
 	}
 }
 
+static bool is_chosen_vport(int64_t vport, void *data)
+{
+	return known_vport_of(data, vport)->chosen;
+}
+
+/* If the lines do not fit into memory, reads again for a narrower range of places. */
+static int read_lines(struct answering *a, int64_t since, int64_t until)
+{
+	struct flow_db_reader reader = {.lost = take_loss, .each = take_aggregate, .data = a};
+
+	if (a->request->near_ends && a->chosen.nr)
+		reader.wants_answered = is_chosen_vport;
+	for (;;) {
+		if (flow_db_read(a->database, since, until, &reader) < 0)
+			return -EIO;
+		if (!a->more || !a->request->page.set || a->first_place == a->last_place ||
+		    __atomic_load_n(a->abandoned, __ATOMIC_RELAXED))
+			return 0;
+		a->last_place = a->first_place + (a->last_place - a->first_place) / 8;
+		a->lines = (struct hash_table){};
+		a->list.nr = 0;
+		a->more = 0;
+		memset(a->gaps, 0, sizeof(a->gaps));
+	}
+}
+
 static int find_lines(void *data)
 {
 	struct answering *a = data;
@@ -743,7 +804,8 @@ static int find_lines(void *data)
 	if (strcmp(a->by, "group") == 0 || a->query->outside != OUTSIDE_BY_ADDRESS)
 		read_policy_of_groups(a);
 	label_machines(a);
-	if (flow_db_read(a->database, since, until, take_loss, take_aggregate, a) < 0)
+	a->sieve = sieve_make(&a->arena, &a->request->suspects);
+	if (read_lines(a, since, until) < 0)
 		return -EIO;
 	for (int i = 0; i < NR_LOSSES; i++)
 		if (a->unstored[i].until >= since && a->unstored[i].since <= until)
@@ -813,22 +875,62 @@ static struct reported_row report_line(struct arena *arena, struct answer_line *
 	return row;
 }
 
-/* Writes the rows that fit into an answer, and returns their number. */
-static size_t write_rows(FILE *out, const struct answering *a)
+static size_t page_bytes(struct answering *a)
 {
+	struct hash_table hosts = {};
+
+	if (!a->request->page.set || a->first_place)
+		return PAGE_BYTES;
+	list_for_each (vport, &a->cluster->vports) {
+		const struct logged_vport *copy =
+			hash_table_find_name(&a->cluster->by_name, (*vport)->name);
+
+		if (copy->host)
+			hash_table_add_name(&a->arena, &hosts, copy->host, a);
+	}
+	return MIN(FIRST_PAGES_BYTES / (hosts.nr + 1), PAGE_BYTES);
+}
+
+static int compare_places(const void *a, const void *b)
+{
+	const struct answer_line *x = *(void *const *)a, *y = *(void *const *)b;
+
+	return COMPARE(x->place, y->place);
+}
+
+static void write_row(FILE *out, const struct answering *a, size_t index)
+{
+	_cleanup_arena_ struct arena scratch = {};
+	const struct reported_row row = report_line(&scratch, a->list.items[index], a->replays);
+	_cleanup_json_ json_t *json = record_encode(reported_row, &row);
+
+	if (index)
+		fputc(',', out);
+	json_dumpf(json, out, JSON_COMPACT);
+}
+
+/* Writes the rows that fit into an answer, and tells in the report what is left. */
+static void write_rows(FILE *out, struct answering *a, struct flow_log_report *report)
+{
+	const size_t bytes = page_bytes(a);
+	const bool is_paged = a->request->page.set && a->list.nr > bytes / LONG_ROW_BYTES;
+	struct answer_line *const *lines = a->list.items;
 	size_t nr;
 
+	report->more = (uint32_t)a->more;
+	report->next_page = a->last_place + 1; /* 0 after the last place */
+	if (is_paged)
+		list_sort(&a->list, compare_places);
 	for (nr = 0; nr < a->list.nr && ftell(out) < MAX_ANSWER; nr++) {
-		_cleanup_arena_ struct arena scratch = {};
-		const struct reported_row row =
-			report_line(&scratch, a->list.items[nr], a->replays);
-		_cleanup_json_ json_t *json = record_encode(reported_row, &row);
+		const bool begins_place = nr && lines[nr]->place != lines[nr - 1]->place;
 
-		if (nr)
-			fputc(',', out);
-		json_dumpf(json, out, JSON_COMPACT);
+		if (is_paged && begins_place && (size_t)ftell(out) >= bytes) {
+			report->next_page = lines[nr]->place;
+			return;
+		}
+		write_row(out, a, nr);
 	}
-	return nr;
+	report->more += (uint32_t)(a->list.nr - nr);
 }
 
 static void write_report(FILE *out, struct answering *a, const char *error)
@@ -840,7 +942,6 @@ static void write_report(FILE *out, struct answering *a, const char *error)
 		.now = (uint32_t)a->database->now,
 		.sum_by = a->by,
 	};
-	size_t written;
 
 	for (size_t i = 0; i < a->keys.nr && i < MAX_KEYS; i++)
 		*list_push(&a->arena, &report.keys) = a->keys.items[i]->key;
@@ -854,9 +955,8 @@ static void write_report(FILE *out, struct answering *a, const char *error)
 		}
 	}
 	fputs("{\"rows\":[", out);
-	written = write_rows(out, a);
+	write_rows(out, a, &report);
 	fputs("],", out);
-	report.more = (uint32_t)((size_t)a->more + a->list.nr - written);
 	json = record_encode(flow_log_report, &report);
 	json_dumpf(json, out, JSON_COMPACT | JSON_EMBED);
 	fputc('}', out);
@@ -870,6 +970,9 @@ char *flow_log_answer(struct flow_db *database, struct cluster_copy *cluster,
 		.database = database,
 		.cluster = cluster,
 		.query = &request->query,
+		.request = request,
+		.first_place = (uint32_t)request->page.value,
+		.last_place = UINT32_MAX,
 		.abandoned = abandoned,
 		.unstored = losses,
 		.by = string_or(request->query.selection.sum_by, "vport"),

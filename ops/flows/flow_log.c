@@ -15,9 +15,12 @@
 #include "ops/rpc/instance.h"
 
 #define DEFAULT_RETENTION_S (30 * 86400LL) /* the default of dfwd's setting history-days */
-#define DEFAULT_ROWS	    10000
+#define API_DEFAULT_ROWS    10000
 #define SHORTEST_PERIOD_S   300
 #define HOST_TIMEOUT_MS	    15000
+
+constexpr size_t HOST_PAGES_MAX = 256;
+constexpr size_t API_ROWS_MAX = 100000; /* a call of the API has little memory */
 
 /* ---- The hosts' reports ---------------------------------------------------------------------- */
 
@@ -95,56 +98,107 @@ static void add_reported_rows(struct arena *arena, struct gathered_log *log,
 	}
 }
 
-struct parsed_report {
-	struct host_report *reporter;
-	const json_t *rows;
-};
+/* For sum_by "tag", each host picks the tag key by which it groups vports. Prefer this host's key,
+ * or one faulty host could make the reports of all others unusable. */
+static const char *choose_sum_by(const char *instance, struct arena *arena,
+				 const struct host_flow_log_answers *answers)
+{
+	_cleanup_free_ char *own = own_host_name(instance);
+	const char *chosen = nullptr;
+
+	list_for_each (answer, answers) {
+		_cleanup_json_ json_t *json = nullptr;
+		struct flow_log_report report;
+
+		if (chosen && !streq(answer->origin.host, own))
+			continue;
+		json = json_loads(answer->result->text, 0, nullptr);
+		if (record_decode(flow_log_report, json, arena, &report) == 0)
+			chosen = report.sum_by;
+	}
+	return string_or(chosen, "vport");
+}
+
+/* Decodes a page into *report, and adds its rows. Returns false if the page is unusable. */
+static bool add_page(const struct dfw_context *context, struct arena *arena,
+		     struct gathered_log *log, struct host_report *reporter, const char *text,
+		     struct flow_log_report *report)
+{
+	_cleanup_json_ json_t *json = json_loads(text, 0, nullptr);
+
+	if (record_decode(flow_log_report, json, arena, report) < 0) {
+		reply_lacks(context, reporter->host, "its answer is not understood");
+		return false;
+	}
+	if (!streq(report->sum_by, log->sum_by)) {
+		reply_lacks(context, reporter->host,
+			    "knows other tags, and has chosen another key: try again");
+		return false;
+	}
+	add_reported_rows(arena, log, reporter, json_object_get(json, "rows"));
+	return true;
+}
 
 struct gathered_log unpack_reports(const struct dfw_context *context, struct arena *arena,
 				   const char *sum_by, const struct host_flow_log_answers *answers)
 {
-	_cleanup_free_ char *own = own_host_name(context->instance);
-	_cleanup_arena_ struct arena scratch = {};
-	LIST_OF(struct parsed_report) parsed = {};
 	struct gathered_log log = {.sum_by = sum_by};
-	const char *chosen = NULL;
 
+	if (streq(sum_by, "tag"))
+		log.sum_by = choose_sum_by(context->instance, arena, answers);
 	list_for_each (answer, answers) {
-		const json_t *json =
-			arena_take_json(&scratch, json_loads(answer->result->text, 0, NULL));
 		struct host_report *reporter = arena_new(arena, struct host_report, 1);
 
-		reporter->host = answer->origin.host;
-		if (record_decode(flow_log_report, json, arena, &reporter->report) < 0) {
-			reply_lacks(context, reporter->host, "its answer is not understood");
+		if (answer->origin.host)
+			reporter->host = arena_strdup(arena, answer->origin.host);
+		if (!add_page(context, arena, &log, reporter, answer->result->text,
+			      &reporter->report))
 			continue;
-		}
-		*list_push(&scratch, &parsed) =
-			(struct parsed_report){reporter, json_object_get(json, "rows")};
-		/* For sum_by "tag", each host picks the tag key by which it groups vports. Prefer
-		 * this host's key, or one faulty host could make the reports of all others
-		 * unusable. */
-		if (!chosen || streq(reporter->host, own))
-			chosen = reporter->report.sum_by;
-	}
-	if (streq(sum_by, "tag"))
-		log.sum_by = string_or(chosen, "vport");
-	list_for_each (one, &parsed) {
-		const struct flow_log_report *report = &one->reporter->report;
-
-		if (!streq(report->sum_by, log.sum_by)) {
-			reply_lacks(context, one->reporter->host,
-				    "knows other tags, and has chosen another key: try again");
-			continue;
-		}
-		if (report->keys.nr)
-			log.keys = report->keys;
-		log.more += report->more;
-		*list_push(arena, &log.hosts) = one->reporter;
-		add_reported_rows(arena, &log, one->reporter, one->rows);
+		if (reporter->report.keys.nr)
+			log.keys = reporter->report.keys;
+		*list_push(arena, &log.hosts) = reporter;
 	}
 	failure_forget();
 	return log;
+}
+
+/* Adds the next page of a host's report. Returns false if it cannot be had. */
+static bool add_next_page(const struct dfw_context *context, struct arena *arena,
+			  struct flow_log_request request, struct gathered_log *log,
+			  struct host_report *reporter)
+{
+	const struct dfw_context there =
+		context_at(context, &(struct answer_origin){reporter->host});
+	_cleanup_arena_ struct arena scratch = {};
+	struct flow_log_report report;
+	struct packed_report page;
+	int r;
+
+	request.page = SOME_I64(reporter->report.next_page);
+	r = operation_invoke(host_flow_log, &there, &scratch, &request, &page);
+	if (r < 0)
+		reply_lacks(context, reporter->host, failure_text(r));
+	if (r < 0 || !add_page(context, arena, log, reporter, page.text, &report))
+		return false;
+	reporter->report.more = MAX(reporter->report.more, report.more);
+	reporter->report.next_page = report.next_page;
+	return true;
+}
+
+static void add_further_pages(const struct dfw_context *context, struct arena *arena,
+			      const struct flow_log_request *request, struct gathered_log *log,
+			      struct host_report *reporter)
+{
+	for (size_t i = 0; reporter->report.next_page && i < HOST_PAGES_MAX; i++) {
+		if (context->user && log->rows.nr >= API_ROWS_MAX)
+			break;
+		if (!add_next_page(context, arena, *request, log, reporter))
+			break;
+	}
+	failure_forget();
+	if (reporter->report.next_page && !reporter->report.more)
+		reporter->report.more = 1;
+	log->more += reporter->report.more;
 }
 
 /* ---- Rows about the vports of other hosts ---------------------------------------------------- */
@@ -222,7 +276,7 @@ static void refuse_foreign_rows(const char *instance, struct gathered_rows *rows
 	rows->nr = kept;
 }
 
-/* ---- The operations -------------------------------------------------------------------------- */
+/* ---- Gathering ------------------------------------------------------------------------------- */
 
 static size_t count_keys(const char *sum_by)
 {
@@ -263,6 +317,8 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 		    struct gathered_log *log)
 {
 	const struct flow_log_selection *selection = &request->query.selection;
+	_cleanup_arena_ struct arena scratch = {};
+	struct flow_log_request paged = *request;
 	struct host_flow_log_answers answers;
 	int64_t removed_s = DEFAULT_RETENTION_S;
 	int r;
@@ -271,11 +327,15 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	r = check_query(&request->query);
 	if (r < 0)
 		return r;
-	r = operation_gather(host_flow_log, context, arena, request, &answers);
+	paged.page = SOME_I64(0);
+	r = operation_gather(host_flow_log, context, &scratch, &paged, &answers);
 	if (r < 0)
 		return r;
 	reply_needs_all_hosts(context);
 	*log = unpack_reports(context, arena, string_or(selection->sum_by, "vport"), &answers);
+	arena_free(&scratch);
+	list_for_each (reporter, &log->hosts)
+		add_further_pages(context, arena, request, log, *reporter);
 	refuse_foreign_rows(context->instance, &log->rows);
 
 	if (selection->ago_ms)
@@ -283,8 +343,88 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	describe_coverage(context, arena, log, least_s);
 	if (!context->local && !context->host)
 		describe_removed_hosts(context->instance, arena, &log->coverage, removed_s);
+	list_for_each (reporter, &log->hosts)
+		if ((*reporter)->report.more)
+			reply_lacks(context, string_or((*reporter)->host, "localhost"),
+				    "has sent only some rows of its flow log: narrow the search");
 	return 0;
 }
+
+/* ---- The traffic near some vports ------------------------------------------------------------ */
+
+/* Gathers again, unless `ends` are those of the last time. */
+static int gather_near_ends(const struct dfw_context *context, struct arena *arena,
+			    struct flow_log_request *request, const struct string_set *ends,
+			    int64_t least_s, struct gathered_log *log)
+{
+	struct string_list *names = &request->query.selection.ends;
+
+	if (log->hosts.nr && (!request->near_ends || names->nr == dict_size(ends)))
+		return 0;
+	*names = dict_sorted_keys(arena, ends);
+	request->near_ends = filter_names_fit(names);
+	if (!request->near_ends)
+		*names = (struct string_list){};
+	return gather_flow_log(context, arena, request, least_s, log);
+}
+
+/* Adds the senders that have denied their own traffic to `vports`, or for a dry run those whose
+ * multicast has arrived there. */
+static void add_senders(const struct gathered_rows *rows, const struct string_set *vports,
+			struct string_set *ends)
+{
+	list_for_each (gathered, rows) {
+		const struct reported_row *row = &gathered->row;
+		const bool is_denied = row->verdict == TRAFFIC_DENIED && row->side == DFW_OUT;
+		const bool has_arrived = row->sample && row->path.multicast && row->side == DFW_IN;
+
+		if ((is_denied || has_arrived) && dict_has(vports, row->path.to.name))
+			string_set_add(ends, row->path.from.name);
+	}
+}
+
+/* An attempt is no sign of a scan if its target serves others on that port. */
+static void add_denied_targets(const struct gathered_rows *rows, const struct string_set *senders,
+			       struct string_set *ends)
+{
+	list_for_each (gathered, rows) {
+		const struct traffic_path *path = &gathered->row.path;
+
+		if (gathered->row.verdict == TRAFFIC_DENIED && path->to.inside &&
+		    dict_has(senders, path->from.name))
+			string_set_add(ends, path->to.name);
+	}
+}
+
+int gather_flow_log_near(const struct dfw_context *context, struct arena *arena,
+			 const struct flow_log_request *request, const struct string_list *vports,
+			 int64_t least_s, struct gathered_log *log)
+{
+	_cleanup_dict_ struct string_set chosen = {}, senders = {}, ends = {};
+	struct flow_log_request near = *request;
+	int r;
+
+	if (!vports)
+		return gather_flow_log(context, arena, request, least_s, log);
+	*log = (struct gathered_log){};
+	list_for_each (name, vports) {
+		string_set_add(&chosen, *name);
+		string_set_add(&senders, *name);
+		string_set_add(&ends, *name);
+	}
+	r = gather_near_ends(context, arena, &near, &ends, least_s, log);
+	if (r < 0)
+		return r;
+	add_senders(&log->rows, &chosen, &senders);
+	add_senders(&log->rows, &chosen, &ends);
+	r = gather_near_ends(context, arena, &near, &ends, least_s, log);
+	if (r < 0)
+		return r;
+	add_denied_targets(&log->rows, &senders, &ends);
+	return gather_near_ends(context, arena, &near, &ends, least_s, log);
+}
+
+/* ---- flow-history ---------------------------------------------------------------------------- */
 
 /* Whether the end is one of these vports. A deleted vport never is, since its name may now belong
  * to a different vport. */
@@ -333,12 +473,13 @@ static void keep_rows_to(const struct policy *service, struct gathered_rows *row
 	rows->nr = kept;
 }
 
-int read_flow_log(const struct dfw_context *context, struct arena *arena,
-		  const struct flow_log_arguments *arguments, int64_t least_s,
-		  struct flow_log_result *result)
+int read_flow_log_near(const struct dfw_context *context, struct arena *arena,
+		       const struct flow_log_arguments *arguments, const struct string_list *vports,
+		       int64_t least_s, struct flow_log_result *result)
 {
 	struct flow_log_request request = {.query = *arguments};
-	const size_t limit = arguments->limit ? arguments->limit : DEFAULT_ROWS;
+	const size_t default_limit = context->user ? API_DEFAULT_ROWS : SIZE_MAX;
+	const size_t limit = arguments->limit ? arguments->limit : default_limit;
 	const struct filter_arguments asked = {.port = arguments->port,
 					       .service = arguments->service};
 	_cleanup_filter_ struct filter services = {};
@@ -350,7 +491,7 @@ int read_flow_log(const struct dfw_context *context, struct arena *arena,
 	/* The list may be long, and the hosts only need to know that there is one. */
 	if (arguments->at)
 		request.query.at = arena_new(arena, struct string_list, 1);
-	r = gather_flow_log(context, arena, &request, least_s, &log);
+	r = gather_flow_log_near(context, arena, &request, vports, least_s, &log);
 	if (r < 0)
 		return r;
 	keep_rows_to(services.port, &log.rows);
@@ -370,6 +511,13 @@ int read_flow_log(const struct dfw_context *context, struct arena *arena,
 					     arguments->verdict, limit, &result->more);
 	result->coverage.complete = !result->more && !result->coverage.notes.nr;
 	return 0;
+}
+
+int read_flow_log(const struct dfw_context *context, struct arena *arena,
+		  const struct flow_log_arguments *arguments, int64_t least_s,
+		  struct flow_log_result *result)
+{
+	return read_flow_log_near(context, arena, arguments, nullptr, least_s, result);
 }
 
 static int list_flow_history(const struct dfw_context *context, struct arena *arena,

@@ -58,10 +58,22 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 		    const struct flow_log_request *request, int64_t least_s,
 		    struct gathered_log *log);
 
+/* Like gather_flow_log(), for what concerns these vports. Its cost does not grow with the answered
+ * traffic of others. It has the vports' own rows, and their attempts that others have denied. It
+ * also has the rows that tell whether a denied sender scans, or with samples whether another vport
+ * accepts their multicast. With NULL or very many vports, it has all rows. */
+int gather_flow_log_near(const struct dfw_context *context, struct arena *arena,
+			 const struct flow_log_request *request, const struct string_list *vports,
+			 int64_t least_s, struct gathered_log *log);
+
 /* Runs flow-history, with `least_s` as above. Returns as dfw_run(). */
 int read_flow_log(const struct dfw_context *context, struct arena *arena,
 		  const struct flow_log_arguments *arguments, int64_t least_s,
 		  struct flow_log_result *result);
+/* Likewise with the rows of gather_flow_log_near(). */
+int read_flow_log_near(const struct dfw_context *context, struct arena *arena,
+		       const struct flow_log_arguments *arguments, const struct string_list *vports,
+		       int64_t least_s, struct flow_log_result *result);
 
 /* Keeps only the rows that were logged at the vports in `names`, and replaces any other vport in
  * them by OTHER_VPORTS. Call it before join_flow_log(), whose sums and order would reveal the other
@@ -120,10 +132,12 @@ bool may_be_data_port(int64_t port, const char *service);
 
 /* Fills *past with the logged traffic that the old policy in `diff` allows, but that the new policy
  * in `diff` would have blocked. At a vport in monitor mode, only the new policy counts. A host that
- * cannot be queried is no error, and is named in past->notes. */
+ * cannot be queried is named in past->notes, and in the context's reply. Unless `near` is NULL, the
+ * result may lack the traffic of other vports than these. */
 void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		     const struct inventory *inventory, struct analysis *diff,
-		     const struct denied_rules *denied, struct past_traffic *past);
+		     const struct denied_rules *denied, const struct string_list *near,
+		     struct past_traffic *past);
 
 /* The end that stands for all vports that a tenant may not see. */
 #define OTHER_VPORTS ((struct traffic_end){.kind = END_KIND_OUTSIDE, .name = "other vports"})

@@ -62,10 +62,34 @@ RECORD_DECLARE(flow_log_selection, FLOW_LOG_SELECTION_FIELDS);
 	F(u64, limit, TENANT, "at most so many rows (10000)")
 RECORD_DECLARE(flow_log_arguments, FLOW_LOG_ARGUMENTS_FIELDS);
 
-#define FLOW_LOG_REQUEST_FIELDS(F)                                 \
-	F(flow_log_arguments, query, VIEWER, "", .embedded = true) \
-	F(boolean, samples, VIEWER,                                \
-	  "only the traffic that a dry run judges, each row with one of its packets")
+#define SUSPECT_PORTS_FIELDS(F)             \
+	F(u16, first, VIEWER, "the lowest") \
+	F(u16, last, VIEWER, "the highest")
+RECORD_DECLARE(suspect_ports, SUSPECT_PORTS_FIELDS);
+
+/* A superset of some traffic that a dry run must judge. */
+#define SUSPECT_TRAFFIC_FIELDS(F)                                                            \
+	F(string_list, vports, VIEWER, "where it was logged; none: at any vport",            \
+	  .omit_empty = true)                                                                \
+	F(optional_dfw_direction, direction, VIEWER, "null: both", .omit_empty = true)       \
+	F(suspect_ports_list, ports, VIEWER, "destination ports of any protocol",            \
+	  .omit_empty = true)                                                                \
+	F(boolean, portless, VIEWER, "also the protocols without ports", .omit_empty = true) \
+	F(string_list, peers, VIEWER, "prefixes; none: any peer", .omit_empty = true)
+RECORD_DECLARE(suspect_traffic, SUSPECT_TRAFFIC_FIELDS);
+
+/* A host of release 0.9 ignores the members after `samples`, and sends more rows than needed. */
+#define FLOW_LOG_REQUEST_FIELDS(F)                                                            \
+	F(flow_log_arguments, query, VIEWER, "", .embedded = true)                            \
+	F(boolean, samples, VIEWER,                                                           \
+	  "only the traffic that a dry run judges, each row with one of its packets")         \
+	F(suspect_traffic_list, suspects, VIEWER, "unless empty: only this traffic",          \
+	  .omit_empty = true)                                                                 \
+	F(boolean, near_ends, VIEWER,                                                         \
+	  "answered traffic only as the vports in `ends` have logged it", .omit_empty = true) \
+	F(optional_i64, page, VIEWER,                                                         \
+	  "0, or the `next_page` of a report; null: rows beyond a page are left out",         \
+	  .omit_empty = true)
 RECORD_DECLARE(flow_log_request, FLOW_LOG_REQUEST_FIELDS);
 
 /* ---- Rows ------------------------------------------------------------------------------------ */
@@ -276,14 +300,16 @@ RECORD_DECLARE(reported_row, REPORTED_ROW_FIELDS);
 
 /* A host's report has these members, and "rows", an array of reported_row. The rows are converted
  * one by one, so that the sender can limit their size and the receiver can refuse single ones. */
-#define FLOW_LOG_REPORT_FIELDS(F)                                                           \
-	F(u32, more, VIEWER, "number of rows that are left out")                            \
-	F(string, error, VIEWER, "why the flow log is not written now", .omit_empty = true) \
-	F(flow_log_gap_list, gaps, VIEWER, "the losses within the time")                    \
-	F(u32, since, VIEWER, "the start of the flow log, in seconds since 1970")           \
-	F(u32, now, VIEWER, "the host's time")                                              \
-	F(string, sum_by, VIEWER, "how the vports are aggregated", .required = true)        \
-	F(string_list, keys, VIEWER, "the keys of all tags, if the vports are aggregated by tag")
+#define FLOW_LOG_REPORT_FIELDS(F)                                                                 \
+	F(u32, more, VIEWER, "number of rows that are left out")                                  \
+	F(string, error, VIEWER, "why the flow log is not written now", .omit_empty = true)       \
+	F(flow_log_gap_list, gaps, VIEWER, "the losses within the time")                          \
+	F(u32, since, VIEWER, "the start of the flow log, in seconds since 1970")                 \
+	F(u32, now, VIEWER, "the host's time")                                                    \
+	F(string, sum_by, VIEWER, "how the vports are aggregated", .required = true)              \
+	F(string_list, keys, VIEWER, "the keys of all tags, if the vports are aggregated by tag") \
+	F(u32, next_page, VIEWER, "where the next page begins; 0: this is the last",              \
+	  .omit_empty = true)
 RECORD_DECLARE(flow_log_report, FLOW_LOG_REPORT_FIELDS);
 
 /* A report serialised into one string, so that the daemons which relay it need not parse megabytes

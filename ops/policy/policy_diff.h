@@ -177,6 +177,10 @@ OPERATION_DECLARE(policy_lint, policy_lint_arguments, policy_lint_result);
 /* Compares the active policy with one that has all its parts. Returns as dfw_run(). */
 int policy_diff_with_active(const struct dfw_context *context, struct arena *arena,
 			    const struct dated_policy *after, struct policy_diff_result *result);
+/* Compares the active policy with itself, which tells what vports in monitor mode would lose.
+ * Unless `vports` is NULL, the past traffic of others may be missing. Returns as dfw_run(). */
+int policy_diff_of_monitored(const struct dfw_context *context, struct arena *arena,
+			     const struct string_list *vports, struct policy_diff_result *result);
 /* Like policy-diff with these texts, but judges no active flows. Returns as dfw_run(). */
 int policy_diff_without_flows(const struct dfw_context *context, struct arena *arena,
 			      struct policy_bundle *after, struct policy_diff_result *result);

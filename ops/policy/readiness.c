@@ -7,6 +7,7 @@
 #include <dfw/midstream.h>
 
 #include "common/base/dict.h"
+#include "ops/flows/filter.h"
 #include "ops/flows/flow_log.h"
 #include "libdfw/pins/view.h"
 #include "libdfw/store/vports.h"
@@ -42,7 +43,7 @@ static bool has_logged_dhcp(const struct dfw_context *context, struct arena *are
 		.at = &server, .from = vport, .service = "udp 67-68, udp 546-547"};
 	struct flow_log_result log = {};
 
-	if (read_flow_log(context, arena, &query, 0, &log) < 0)
+	if (read_flow_log_near(context, arena, &query, &server, 0, &log) < 0)
 		failure_forget();
 	return log.rows.nr > 0;
 }
@@ -89,13 +90,13 @@ static int find_applications(const struct dfw_context *context, struct arena *ar
 		DICT_OF(struct vport_group);
 	} groups = {};
 	struct monitored_vport_list monitored;
-	struct policy_suggestion suggestion;
+	struct policy_suggestion suggestion = {};
 	int r = operation_invoke(monitored_vports, context, arena, NULL, &monitored);
 
 	if (r < 0)
 		return r;
 	grouping.missing = monitored.nr > 0;
-	r = operation_invoke(policy_suggest, context, arena, &grouping, &suggestion);
+	r = suggest_near_vports(context, arena, &grouping, query->vports, &suggestion);
 	if (r < 0)
 		return r;
 	*blocked = suggestion.blocked;
@@ -250,17 +251,19 @@ static bool is_within_cluster(const struct application_dict *by_vport,
 static void find_restarts(const struct dfw_context *context, struct arena *arena,
 			  const struct application_dict *by_vport)
 {
-	const struct flow_log_request request = {.query.outside = OUTSIDE_BY_GROUP};
+	struct flow_log_request request = {.query.outside = OUTSIDE_BY_GROUP};
+	const struct string_list vports = dict_sorted_keys(arena, by_vport);
 	_cleanup_dict_ struct {
 		DICT_OF(struct port_use);
 	} uses = {};
 	_cleanup_dict_ struct string_set steady = {};
 	LIST_OF(struct port_use *) old = {};
 	struct gathered_log log = {};
-	struct dfw_context own = *context;
 
-	own.reply = arena_take_json(arena, json_object());
-	if (gather_flow_log(&own, arena, &request, 0, &log) < 0)
+	request.near_ends = filter_names_fit(&vports);
+	if (request.near_ends)
+		request.query.selection.ends = vports;
+	if (gather_flow_log(context, arena, &request, 0, &log) < 0)
 		failure_forget();
 	list_for_each (gathered, &log.rows) {
 		const struct reported_row *row = &gathered->row;
@@ -356,7 +359,7 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 	_cleanup_dict_ struct application_dict by_name = {}, by_vport = {};
 	_cleanup_dict_ struct string_set dismissed = {};
 	struct blocked_flow_list blocked = {};
-	struct policy_diff_result diff;
+	struct policy_diff_result diff = {};
 	struct string_list names;
 	struct readiness_query of_vports = *query;
 	int r = add_nics(context->instance, arena, &of_vports);
@@ -368,14 +371,15 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 	report->past.complete = report->flows_complete;
 	if (r < 0 || !dict_size(&by_name))
 		return r;
-	r = operation_invoke(policy_diff, context, arena, &(struct policy_diff_arguments){}, &diff);
+	names = dict_sorted_keys(arena, &by_vport);
+	r = policy_diff_of_monitored(context, arena, &names, &diff);
 	if (r < 0)
 		return r;
 
 	take_denials(arena, &by_vport, &blocked, query->ago_ms, &dismissed, report);
 	take_losses(arena, &by_vport, &diff, query->ago_ms, &dismissed, report);
-	report->flows_complete &= diff.complete;
 	find_restarts(context, arena, &by_vport);
+	report->flows_complete &= diff.complete && !json_object_get(context->reply, "missing");
 	names = dict_sorted_keys(arena, &by_name);
 	list_for_each (name, &names) {
 		struct application *application = dict_get(&by_name, *name);

@@ -19,10 +19,12 @@
 #include "policy/analyse/regions.h"
 #include "policy/language/model.h"
 
-#define MAX_PAST	    10000 /* maximum number of rows in the result */
+#define MAX_PAST	    10000 /* maximum number of rows in a result of the API */
 #define MAX_DELAY_S	    60	  /* between a control connection and its data connection */
 #define MAX_FLOWS_BY_CHANCE 2	  /* a port that is chosen at random seldom has more flows */
 #define MAX_FIXED_PORTS	    8 /* more ports than these beside a control connection are a range */
+
+constexpr size_t SUSPECTS_BYTES = 14000; /* any host may send 32 KiB, and vports take half */
 
 /* The first packet of a logged flow, as seen at one vport. */
 struct replayed {
@@ -463,24 +465,110 @@ void note_stateless_rules(const struct dfw_context *context, struct arena *arena
 	}
 }
 
-/* Fetches the flow logs of all hosts, with a sample packet for each row. A missing log only adds a
- * warning, and does not fail the dry run. `only`, unless NULL, names the vports to ask for, so that
- * other rows do not use up the size limit of the hosts' answers. */
-static void gather_samples(const struct dfw_context *context, struct arena *arena,
-			   const struct string_list *only, struct gathered_log *log)
+/* ---- What the hosts send --------------------------------------------------------------------- */
+
+/* Returns the distinct suspects, with "any" in place of each list that is longer than `longest`.
+ * The result is empty if it would be too long for a request. */
+static struct suspect_traffic_list widen_suspects(struct arena *arena,
+						  const struct suspect_traffic_list *suspects,
+						  size_t longest)
 {
-	struct flow_log_request request = {.samples = true};
+	_cleanup_dict_ struct string_set seen = {};
+	struct suspect_traffic_list widened = {};
+	size_t bytes = 0;
+
+	list_for_each (suspect, suspects) {
+		struct suspect_traffic wide = *suspect;
+		_cleanup_json_ json_t *json = nullptr;
+		_cleanup_free_ char *text = nullptr;
+
+		if (wide.vports.nr > longest)
+			wide.vports = (struct string_list){};
+		if (wide.peers.nr > longest)
+			wide.peers = (struct string_list){};
+		json = record_encode(suspect_traffic, &wide);
+		text = must_have(json_dumps(json, JSON_COMPACT));
+		if (!string_set_add(&seen, text))
+			continue;
+		bytes += strlen(text) + 1;
+		if (bytes > SUSPECTS_BYTES)
+			return (struct suspect_traffic_list){};
+		*list_push(arena, &widened) = wide;
+	}
+	return widened;
+}
+
+/* relate_rows() needs the control connections beside a blocked row. */
+static void add_helper_ports(struct arena *arena, const struct policy *policy,
+			     struct suspect_traffic_list *suspects)
+{
+	for (size_t i = 0; i < policy->nr_rules; i++) {
+		const struct traffic *traffic = policy->rules[i]->traffic;
+
+		for (size_t k = 0; traffic && k < DFW_HELPER_PORTS && traffic->helpers[k].kind;
+		     k++) {
+			const struct dfw_helper_ports *ports = &traffic->helpers[k];
+			struct suspect_traffic *control = list_push(arena, suspects);
+
+			*list_push(arena, &control->ports) = (struct suspect_ports){
+				ports->first, (uint16_t)(ports->first + ports->more)};
+		}
+	}
+}
+
+/* Describes the rows that may be blocked: those whose verdict changes, and all at vports in monitor
+ * mode. Returns an empty list, which stands for all rows, if no description is short enough. */
+static struct suspect_traffic_list find_suspects(struct arena *arena, const struct analysis *diff,
+						 const struct string_set *monitored)
+{
+	struct suspect_traffic_list suspects = {}, widened = {};
+
+	list_for_each (closed, &diff->closed)
+		*list_push(arena, &suspects) = *closed;
+	if (dict_size(monitored)) {
+		struct suspect_traffic *all = list_push(arena, &suspects);
+
+		*all = (struct suspect_traffic){dict_sorted_keys(arena, monitored),
+						.portless = true};
+		*list_push(arena, &all->ports) = (struct suspect_ports){0, UINT16_MAX};
+	}
+	add_helper_ports(arena, diff->inputs[SIDE_AFTER].policy, &suspects);
+	for (size_t longest = 2048; longest && !widened.nr; longest /= 2)
+		widened = widen_suspects(arena, &suspects, longest - 1);
+	return widened;
+}
+
+/* Fetches rows of all hosts, each with a sample packet. A missing log makes the reply incomplete,
+ * unless it is switched off. `only`, unless NULL, names an editor's vports. */
+static void gather_samples(const struct dfw_context *context, struct arena *arena,
+			   struct suspect_traffic_list suspects, const struct string_list *only,
+			   const struct string_list *near, struct gathered_log *log)
+{
+	struct flow_log_request request = {.samples = true, .suspects = suspects};
 	struct dfw_context own = *context;
+	const json_t *missing;
+	size_t i;
 	int r;
 
 	if (only && filter_names_fit(only))
 		request.query.selection.ends = *only;
 	own.reply = arena_take_json(arena, json_object());
-	r = gather_flow_log(&own, arena, &request, WEEK_S, log);
+	r = gather_flow_log_near(&own, arena, &request, near, WEEK_S, log);
 	if (r < 0)
 		*list_push(arena, &log->coverage.notes) = arena_strdup(arena, failure_text(r));
+	json_array_foreach (json_object_get(own.reply, "missing"), i, missing) {
+		const struct coded_error error = {.code = reply_code(missing)};
+
+		if (error.code != ERROR_RECORDS_LOST)
+			reply_lacks_coded(context, json_text(missing, "host"), &error,
+					  json_text_or(missing, "error", "?"));
+	}
+	if (r < 0 && failure_error(r).code != ERROR_RECORDS_LOST)
+		reply_lacks(context, string_or(context->host, "localhost"), failure_text(r));
 	failure_forget();
 }
+
+/* ---- The replay ------------------------------------------------------------------------------ */
 
 /* Returns the names of the calling editor's vports, or NULL if the caller is no editor. */
 static struct string_list *editors_vports(const struct policy_view *view, struct arena *arena,
@@ -499,7 +587,8 @@ static struct string_list *editors_vports(const struct policy_view *view, struct
 
 void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		     const struct inventory *inventory, struct analysis *diff,
-		     const struct denied_rules *denied, struct past_traffic *past)
+		     const struct denied_rules *denied, const struct string_list *near,
+		     struct past_traffic *past)
 {
 	_cleanup_naming_ struct naming naming = {.instance = context->instance};
 	const struct string_list *only = editors_vports(context->view, arena, inventory);
@@ -507,6 +596,8 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 	_cleanup_dict_ struct string_set monitored = {};
 	const bool knows_modes = find_monitored(context, arena, &monitored);
 	struct gathered_rows blocked = {}, related = {};
+	const size_t limit = context->user ? MAX_PAST : SIZE_MAX;
+	struct suspect_traffic_list suspects = {};
 	struct gathered_log log = {};
 	struct hash_table vports = {};
 	size_t *compiled_before = arena_new(arena, size_t, inventory->nr + 1);
@@ -515,8 +606,10 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 	for (size_t i = 0, nr = 0; i < inventory->nr; i++)
 		if (inventory->vports[i].here)
 			compiled_before[i] = nr++;
+	if (!denied->unknown && !near)
+		suspects = find_suspects(arena, diff, &monitored);
 	if (denied->unknown || denied->names.nr || dict_size(&monitored) || !knows_modes)
-		gather_samples(context, arena, only, &log);
+		gather_samples(context, arena, suspects, only, near, &log);
 	*past = (struct past_traffic){
 		.notes = log.coverage.notes,
 		.since = log.coverage.since,
@@ -543,6 +636,7 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 	if (run_replay(arena, &job) < 0) {
 		*list_push(arena, &past->notes) = "the flow log could not be replayed";
 		past->more = job.packets.nr;
+		reply_lacks(context, "localhost", "the flow log could not be replayed");
 		return;
 	}
 	relate_rows(arena, &naming, &job);
@@ -557,8 +651,8 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 		keep_rows_at(only, &blocked);
 		keep_rows_at(only, &related);
 	}
-	past->rows = join_flow_log(context->instance, arena, &blocked, NULL, MAX_PAST, &more);
-	past->related = join_flow_log(context->instance, arena, &related, NULL, MAX_PAST, &more);
+	past->rows = join_flow_log(context->instance, arena, &blocked, NULL, limit, &more);
+	past->related = join_flow_log(context->instance, arena, &related, NULL, limit, &more);
 	past->more = log.more + more;
 
 	note_stateless_rules(context, arena, diff->inputs[SIDE_BEFORE].policy, denied,
@@ -570,5 +664,8 @@ void replay_flow_log(const struct dfw_context *context, struct arena *arena,
 	if (more)
 		*list_push(arena, &past->notes) = arena_printf(arena, "%llu more rows are left out",
 							       (unsigned long long)more);
+	if (more)
+		reply_lacks_coded(context, "localhost", CODED(TRUNCATED),
+				  "the API lists only some of the blocked rows");
 	past->complete = !past->notes.nr;
 }

@@ -14,10 +14,9 @@
 #include "ops/status/problems.h"
 #include "policy/analyse/unaddressed.h"
 
-#define USUAL_PERIOD_MS	 (30 * 86400 * 1000ULL)
-#define MAX_UNSUMMED	 500 /* vports whose traffic is read one by one */
-#define MAX_TRAFFIC_ROWS 100000
-#define MAX_CHANGES	 1000 /* of the policy, and as many others */
+#define USUAL_PERIOD_MS (30 * 86400 * 1000ULL)
+#define MAX_UNSUMMED	500  /* vports whose traffic is read one by one */
+#define MAX_CHANGES	1000 /* of the policy, and as many others */
 
 /* ---- VMs that are not protected -------------------------------------------------------------- */
 
@@ -201,7 +200,7 @@ static void add_zone_traffic(struct reporting *work, const struct flow_log_row *
 static void read_traffic(struct reporting *work)
 {
 	struct flow_log_arguments query = {.selection.ago_ms = (uint64_t)work->period_ms,
-					   .limit = MAX_TRAFFIC_ROWS};
+					   .limit = INT32_MAX};
 	struct segmentation_report *report = work->report;
 	struct arena *arena = work->arena;
 	struct string_list names = {};

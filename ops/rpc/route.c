@@ -172,6 +172,8 @@ struct routing {
 	json_t *arguments;
 	const char *name;		   /* this host's name, or NULL outside a cluster */
 	struct query_outcome_list answers; /* the successful answers, not yet decoded from JSON */
+	bool asks_omitted;		   /* the caller asks the hosts in `omitted` itself */
+	struct string_list omitted; /* hosts whose answers were too large to come with the others */
 };
 
 /* Whether dfwd must run the operation, because this process cannot read the pinned maps. A mount
@@ -332,6 +334,8 @@ static int answer_everywhere(struct routing *call)
 	list_for_each (outcome, &outcomes)
 		if (outcome->excused)
 			reply_excuses(call->context, outcome->host, outcome_error(outcome));
+		else if (outcome->status == -E2BIG && call->asks_omitted)
+			*list_push(call->arena, &call->omitted) = outcome->host;
 		else if (!outcome->answer)
 			add_unanswered(call, outcome);
 	if (here < 0)
@@ -543,7 +547,8 @@ static int decode_answer(const struct routing *call, const struct query_outcome 
  * that it cannot spoil the answers of the others. Returns 0 or fail(). */
 static int decode_answers(const struct routing *call, struct arena *arena, struct any_answers *all)
 {
-	*all = (struct any_answers){.items = arena_new(arena, struct any_answer, call->answers.nr)};
+	*all = (struct any_answers){
+		.items = arena_new(arena, struct any_answer, call->answers.nr + call->omitted.nr)};
 	list_for_each (outcome, &call->answers) {
 		const int r = decode_answer(call, outcome, arena, &all->items[all->nr]);
 
@@ -610,16 +615,52 @@ int dfw_run(const struct dfw_context *context, const struct operation *operation
 	return r;
 }
 
+static int compare_origins(const void *a, const void *b)
+{
+	const struct any_answer *left = a, *right = b;
+
+	return strcmp(left->origin.host, right->origin.host);
+}
+
+/* Asks the omitted hosts in turn, so that dfwsyncd never holds more than one of their answers. */
+static void add_omitted_answers(const struct routing *call, struct arena *arena,
+				struct any_answers *all)
+{
+	list_for_each (host, &call->omitted) {
+		_cleanup_arena_ struct arena scratch = {};
+		struct routing one = {.context = call->context,
+				      .operation = call->operation,
+				      .arena = &scratch,
+				      .arguments = call->arguments};
+		int r = answer_there(&one, *host);
+
+		if (r == 0)
+			r = decode_answer(&one, &one.answers.items[0], arena, &all->items[all->nr]);
+		if (r == 0)
+			all->nr++;
+		else
+			reply_lacks(call->context, *host, failure_text(r));
+		failure_forget();
+	}
+	list_sort(all, compare_origins);
+}
+
 int gather_row(const struct dfw_context *context, const struct operation *operation,
 	       struct arena *arena, const void *arguments, void *answers)
 {
 	_cleanup_arena_ struct arena scratch = {};
-	struct routing call = {.context = context, .operation = operation, .arena = &scratch};
+	/* A call of the API has little memory. */
+	struct routing call = {.context = context,
+			       .operation = operation,
+			       .arena = &scratch,
+			       .asks_omitted = !operation->writes && !context->user};
 	struct any_answers all = {};
 	int r = run_on_hosts(&call, operation_encode_arguments(operation, arguments));
 
 	if (r == 0)
 		r = decode_answers(&call, arena, &all);
+	if (r == 0 && call.omitted.nr)
+		add_omitted_answers(&call, arena, &all);
 	memcpy(answers, &all, sizeof(all));
 	return r;
 }

@@ -309,10 +309,10 @@ static void name_outside_peer(struct arena *arena, const struct policy *active,
 	}
 }
 
-/* Reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
+/* Without `near`, reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
  * the detection of port scanners must not depend on that selection. */
 static int read_traffic(const struct dfw_context *context, struct suggest_request *request,
-			struct flow_log_coverage *coverage)
+			const struct string_list *near, struct flow_log_coverage *coverage)
 {
 	const struct policy *active = request->plan->draft.policy;
 	const struct flow_log_arguments query = {
@@ -326,7 +326,7 @@ static int read_traffic(const struct dfw_context *context, struct suggest_reques
 	struct flow_log_result log;
 	size_t nr_usable = 0, nr_guessed = 0;
 	struct traffic_path guessed = {};
-	int r = read_flow_log(context, arena, &query, WEEK_S, &log);
+	int r = read_flow_log_near(context, arena, &query, near, WEEK_S, &log);
 
 	if (r < 0)
 		return r;
@@ -635,7 +635,8 @@ struct suggest_call {
 	struct arena *arena;
 	const struct suggest_arguments *arguments;
 	const struct inventory *inventory;
-	struct policy_bundle base; /* the active policy or the given draft */
+	struct policy_bundle base;	/* the active policy or the given draft */
+	const struct string_list *near; /* see gather_flow_log_near() */
 };
 
 static bool has_selection(const struct suggest_arguments *arguments)
@@ -676,7 +677,7 @@ static int read_request(const struct suggest_call *call, struct merge_plan *plan
 	if (r < 0)
 		return r;
 	add_known_vports(call->context, request, call->inventory);
-	r = read_traffic(call->context, request, coverage);
+	r = read_traffic(call->context, request, call->near, coverage);
 	if (r < 0)
 		return r;
 	r = segmentation_find_groups(&request->graph);
@@ -868,12 +869,13 @@ static struct policy_bundle with_followers_of(struct arena *arena,
 	return bundle_with_followed(arena, draft, &parts);
 }
 
-static int suggest_policy(const struct dfw_context *context, struct arena *arena,
-			  const struct suggest_arguments *arguments,
-			  struct policy_suggestion *result)
+int suggest_near_vports(const struct dfw_context *context, struct arena *arena,
+			const struct suggest_arguments *arguments, const struct string_list *vports,
+			struct policy_suggestion *result)
 {
 	struct inventory *inventory = arena_new(arena, struct inventory, 1);
-	struct suggest_call call = {context, arena, arguments, .inventory = inventory};
+	struct suggest_call call = {context, arena, arguments, .inventory = inventory,
+				    .near = vports};
 	struct policy_generation active;
 	int r = check_modes(arguments);
 
@@ -897,6 +899,13 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 	if (r < 0)
 		return r;
 	return check_choices(arguments, result);
+}
+
+static int suggest_policy(const struct dfw_context *context, struct arena *arena,
+			  const struct suggest_arguments *arguments,
+			  struct policy_suggestion *result)
+{
+	return suggest_near_vports(context, arena, arguments, nullptr, result);
 }
 OPERATION_RUNS(policy_suggest, suggest_policy);
 

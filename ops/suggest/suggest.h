@@ -145,4 +145,9 @@ RECORD_DECLARE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 
 OPERATION_DECLARE(policy_suggest, suggest_arguments, policy_suggestion);
 
+/* Runs policy-suggest on the rows of gather_flow_log_near(). *result must be zeroed. */
+int suggest_near_vports(const struct dfw_context *context, struct arena *arena,
+			const struct suggest_arguments *arguments, const struct string_list *vports,
+			struct policy_suggestion *result);
+
 #endif
