@@ -1,0 +1,139 @@
+// SPDX-License-Identifier: GPL-2.0
+/* Asks about flow logs that are longer than one answer, and counts the bytes between the hosts. The
+ * argument is the number of rows that a busy VM has. */
+#include <sys/resource.h>
+
+#include "selftests/support/dfwd_cluster.h"
+#include "selftests/support/dfwd_ctl.h"
+
+#define FLOWS_DB "/var/lib/dfw/t/flows.db"
+#define RULES(first) \
+	"default in drop\ndefault out allow\n" first "all: allow in service tcp 7000-7001\n"
+#define DRY_RUN "-j policy apply --dry-run " ANYWAY " " POLICY_FILE
+
+/* See selftests/support/world/world.h. */
+extern size_t world_sent_bytes;
+extern pid_t world_slow_helpers;
+
+constexpr int BUSY = 2;
+constexpr size_t SLACK_BYTES = 30000;
+
+struct cost {
+	size_t bytes;
+	int64_t processor_us;
+};
+
+static int64_t processor_us(void)
+{
+	struct rusage usage;
+
+	getrusage(RUSAGE_SELF, &usage);
+	return (usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) * 1000000 + usage.ru_utime.tv_usec +
+	       usage.ru_stime.tv_usec;
+}
+
+static struct cost cost_of(const char *command, const char *wanted)
+{
+	struct cost cost = {world_sent_bytes, processor_us()};
+
+	CHECK(shows(command, wanted));
+	cost = (struct cost){world_sent_bytes - cost.bytes, processor_us() - cost.processor_us};
+	printf("# %s: %zu bytes, %jd ms\n", command, cost.bytes,
+	       (intmax_t)cost.processor_us / 1000);
+	return cost;
+}
+
+static struct cost readiness(void)
+{
+	return cost_of("-j vport readiness vm1", "{'applications':[{'state':'ready'}]}");
+}
+
+static struct cost closes_port(void)
+{
+	CHECK(writes(POLICY_FILE, RULES("no: drop in service tcp 7001\n")));
+	return cost_of(DRY_RUN, "{'diff':{'past':[{'dport':7001}]}}");
+}
+
+static struct cost closes_peer(void)
+{
+	CHECK(writes(POLICY_FILE, RULES("no: drop in from 10.77.0.8\n")));
+	return cost_of(DRY_RUN, "{'diff':{'past':[{'dport':7001}]}}");
+}
+
+/* Copies the busy VM's row of port 7000 for further peers. Their sample stays the same. */
+static bool grows_log(int from, int to)
+{
+	bool has_grown;
+
+	on(1);
+	has_grown = host_sql(
+		FLOWS_DB,
+		"WITH RECURSIVE n(i) AS (SELECT %d UNION ALL SELECT i + 1 FROM n WHERE i + 1 < %d)"
+		" INSERT INTO sums SELECT span, start, vport, side, class, proto, port, peer,"
+		" printf('11.%%d.%%d.%%d', i >> 16, i >> 8 & 255, i & 255), name, network, rule,"
+		" verdict, first, last, flows, bytes, sample FROM n, sums"
+		" WHERE span = 86400 AND port = 7000 AND address = '10.77.0.9'",
+		from, to);
+	on(0);
+	return has_grown;
+}
+
+/* Whether the history has that many rows to the busy VM, and none twice. */
+static bool lists_each_once(size_t nr)
+{
+	_cleanup_json_ json_t *json = nullptr;
+	const json_t *row;
+	size_t i;
+
+	if (!does("-j flow history --to vm2"))
+		return false;
+	json = json_within(printed);
+	json_array_foreach (json_object_get(json, "rows"), i, row)
+		if (json_number(row, "flows") != 1)
+			return false;
+	printf("# %zu rows\n", i);
+	return i == nr && !json_number(json, "more");
+}
+
+int main(int argc, char **argv)
+{
+	const int rows = argc > 2 ? atoi(argv[2]) : 20000;
+	const int few = rows / 1000;
+	struct cost ready = {}, by_port = {}, by_peer = {};
+
+	cluster_begin();
+	TEST("a quiet VM is ready, and a dry run finds the traffic that it blocks")
+	{
+		CHECK(enforces(RULES("")) && does("vport set vm1 --mode monitor"));
+		on(1);
+		host->taps[BUSY] = kernel_add_device("tap2");
+		CHECK(adds_vport(BUSY, "") && soon_reaches(7, BUSY, 7000, true));
+		CHECK(handshake(&(struct conversation){.vm = BUSY, .peer = 9, .vm_port = 7000}));
+		CHECK(handshake(&(struct conversation){.vm = BUSY, .peer = 8, .vm_port = 7001}));
+		on(0);
+		CHECK(does("flow history") && grows_log(0, few));
+		ready = readiness();
+		by_port = closes_port();
+		by_peer = closes_peer();
+	}
+	TEST("another VM's thousandfold traffic adds no bytes to these answers")
+	{
+		CHECK(grows_log(few, rows));
+		CHECK_LT(readiness().bytes, ready.bytes + SLACK_BYTES);
+		CHECK_LT(closes_port().bytes, by_port.bytes + SLACK_BYTES);
+		CHECK_LT(closes_peer().bytes, by_peer.bytes + SLACK_BYTES);
+	}
+	TEST("a history of several pages has each row once")
+	{
+		CHECK(rows > 100000 || lists_each_once((size_t)rows + 3));
+	}
+	TEST("a dry run whose flow log cannot be read does not exit with 0")
+	{
+		on(1);
+		world_slow_helpers = host->dfwd;
+		on(0);
+		CHECK(fails(DRY_RUN, 4, "host h1: cannot read the flow log"));
+		world_slow_helpers = 0;
+	}
+	return cluster_end();
+}
