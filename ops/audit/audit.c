@@ -486,12 +486,15 @@ static int search_others(const struct dfw_context *context, struct arena *arena,
 {
 	const size_t bytes = MIN(arguments.max_bytes ?: SHARED_BYTES, SHARED_BYTES);
 	struct dfw_context others = *context;
+	int r;
 
 	others.others = true;
 	if (!context->host && (!arguments.last || arguments.last > FEW_ACTIONS))
 		arguments.max_bytes =
 			MAX(bytes / count_other_hosts(context->instance), MIN(bytes, LEAST_BYTES));
-	return operation_gather(host_audit, &others, arena, &arguments, answers);
+	r = operation_gather(host_audit, &others, arena, &arguments, answers);
+	reply_needs_all_hosts(context);
+	return r;
 }
 
 static void add_answer(struct arena *arena, struct host_audit_answers *answers, const char *host,

@@ -462,7 +462,7 @@ static int add_changes_while_stopped(const struct dfw_context *context, struct a
 /* Adds to the diff the traffic in the flow log that the new policy of `pair` would have blocked. */
 static void add_past_traffic(const struct dfw_context *context, struct arena *arena,
 			     const struct inventory *inventory, struct policy_pair *pair,
-			     struct policy_diff_result *diff)
+			     const struct string_list *near, struct policy_diff_result *diff)
 {
 	struct denied_rules denied = {.unknown = !diff->complete};
 	_cleanup_arena_ struct arena scratch = {};
@@ -472,7 +472,7 @@ static void add_past_traffic(const struct dfw_context *context, struct arena *ar
 		if (change->before.action == DFW_ACTION_ALLOW &&
 		    change->after.action != DFW_ACTION_ALLOW)
 			*list_push(&scratch, &denied.names) = change->before.rule;
-	replay_flow_log(context, &scratch, inventory, &pair->analysis, &denied, &past);
+	replay_flow_log(context, &scratch, inventory, &pair->analysis, &denied, near, &past);
 	record_copy(past_traffic, arena, &diff->past, &past);
 }
 
@@ -485,7 +485,8 @@ static bool starts_from_active(const struct policy_diff_arguments *arguments)
 static int diff_variant(const struct dfw_context *context, struct arena *arena,
 			const struct policy_diff_arguments *arguments,
 			const struct dated_policy shared[SIDES], const struct host_parts *variant,
-			struct inventory *inventory, struct policy_diff_result *result)
+			struct inventory *inventory, const struct string_list *near,
+			struct policy_diff_result *result)
 {
 	struct dated_policy texts[SIDES] = {shared[SIDE_BEFORE], shared[SIDE_AFTER]};
 	_cleanup_(pair_free) struct policy_pair pair = {};
@@ -503,7 +504,7 @@ static int diff_variant(const struct dfw_context *context, struct arena *arena,
 		r = add_changes_while_stopped(context, arena, arguments, texts, inventory,
 					      &result->changes);
 	if (r == 0 && starts_from_active(arguments))
-		add_past_traffic(context, arena, inventory, &pair, result);
+		add_past_traffic(context, arena, inventory, &pair, near, result);
 	return r;
 }
 
@@ -537,7 +538,8 @@ static void join_diffs(struct arena *arena, struct policy_diff_result *all,
 
 static int diff_texts(const struct dfw_context *context, struct arena *arena,
 		      const struct policy_diff_arguments *arguments,
-		      const struct dated_policy *after, struct policy_diff_result *result)
+		      const struct dated_policy *after, const struct string_list *near,
+		      struct policy_diff_result *result)
 {
 	_cleanup_inventory_ struct inventory inventory = {};
 	struct dated_policy texts[SIDES] = {[SIDE_AFTER] = *after};
@@ -551,7 +553,7 @@ static int diff_texts(const struct dfw_context *context, struct arena *arena,
 		r = select_variant(context, &variants, variants.list.items[0], &inventory);
 	if (r == 0)
 		r = diff_variant(context, arena, arguments, texts, variants.list.items[0],
-				 &inventory, result);
+				 &inventory, near, result);
 	if (r < 0)
 		return r;
 	for (size_t i = 1; i < variants.list.nr; i++) {
@@ -559,8 +561,8 @@ static int diff_texts(const struct dfw_context *context, struct arena *arena,
 		struct policy_diff_result more;
 
 		if (select_variant(context, &variants, variant, &inventory) < 0 ||
-		    diff_variant(context, arena, arguments, texts, variant, &inventory, &more) <
-			    0) {
+		    diff_variant(context, arena, arguments, texts, variant, &inventory, near,
+				 &more) < 0) {
 			more = (struct policy_diff_result){};
 			forget_errors(context);
 		}
@@ -573,11 +575,26 @@ static int diff_texts(const struct dfw_context *context, struct arena *arena,
 int policy_diff_with_active(const struct dfw_context *context, struct arena *arena,
 			    const struct dated_policy *after, struct policy_diff_result *result)
 {
-	const int r = diff_texts(context, arena, &(struct policy_diff_arguments){}, after, result);
+	const int r = diff_texts(context, arena, &(struct policy_diff_arguments){}, after, nullptr,
+				 result);
 
 	if (r < 0)
 		return r;
 	return add_ending_flows(context, arena, after, result);
+}
+
+int policy_diff_of_monitored(const struct dfw_context *context, struct arena *arena,
+			     const struct string_list *vports, struct policy_diff_result *result)
+{
+	struct dated_policy active;
+	int r = policy_find_texts(context, arena, &(struct policy_choice){}, false, &active);
+
+	if (r == 0)
+		r = diff_texts(context, arena, &(struct policy_diff_arguments){}, &active, vports,
+			       result);
+	if (r < 0)
+		return r;
+	return add_ending_flows(context, arena, &active, result);
 }
 
 int policy_diff_without_flows(const struct dfw_context *context, struct arena *arena,
@@ -589,7 +606,8 @@ int policy_diff_without_flows(const struct dfw_context *context, struct arena *a
 
 	if (r < 0)
 		return r;
-	return diff_texts(context, arena, &(struct policy_diff_arguments){}, &texts, result);
+	return diff_texts(context, arena, &(struct policy_diff_arguments){}, &texts, nullptr,
+			  result);
 }
 
 static int run_diff(const struct dfw_context *context, struct arena *arena,
@@ -604,7 +622,7 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 		return r;
 	if (starts_from_active(arguments) && !arguments->retagged.nr)
 		return policy_diff_with_active(context, arena, &after, result);
-	return diff_texts(context, arena, arguments, &after, result);
+	return diff_texts(context, arena, arguments, &after, nullptr, result);
 }
 OPERATION_RUNS(policy_diff, run_diff);
 
