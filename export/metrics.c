@@ -18,6 +18,7 @@
 #include "common/base/util.h"
 #include "libdfw/model/vports/vm.h"
 #include "libdfw/pins/view_pins.h"
+#include "ops/rpc/instance.h"
 #include "ops/status/problems.h"
 #include "export/dfwctl.h"
 #include "ops/vports/vport_view.h"

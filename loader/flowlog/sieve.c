@@ -3,7 +3,7 @@
  * asking host judges each row that it gets, so any doubt lets a row through. */
 #include "loader/flowlog/sieve.h"
 #include "common/base/addr.h"
-#include "libdfw/pins/view.h"
+#include "policy/language/build.h"
 
 struct sieve sieve_make(struct arena *arena, const struct suspect_traffic_list *suspects)
 {

@@ -168,7 +168,7 @@ static bool add_next_page(const struct dfw_context *context, struct arena *arena
 			  struct host_report *reporter)
 {
 	const struct dfw_context there =
-		context_at(context, &(struct answer_origin){reporter->host});
+		context_at(context, &(struct answer_origin){.host = reporter->host});
 	_cleanup_arena_ struct arena scratch = {};
 	struct flow_log_report report;
 	struct packed_report page;

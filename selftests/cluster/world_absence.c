@@ -19,7 +19,7 @@ static bool promptly(const char *command, int status, const char *wanted)
 }
 
 /* Applies a policy that allows the port. */
-static bool applies(int port, const char *options, int status, const char *wanted)
+static bool allows_port(int port, const char *options, int status, const char *wanted)
 {
 	_cleanup_free_ char *text = host_text(POLICY("%d"), port);
 	_cleanup_free_ char *command = host_text("policy apply %s " POLICY_FILE, options);
@@ -35,16 +35,16 @@ static void test_hung_dfwd(void)
 		host->taps[2] = kernel_add_device("tap2");
 		CHECK(adds_vport(2, ""));
 		on(0);
-		CHECK(applies(7002, "--wait 30", 0, "active on 3 of 3"));
+		CHECK(allows_port(7002, "--wait 30", 0, "active on 3 of 3"));
 		CHECK(promptly("block 198.51.100.1", 0, "") && promptly("flow list", 0, ""));
 	}
 	TEST("a hung dfwd delays no policy, and is named")
 	{
 		kill(hosts[AWAY].dfwd, SIGSTOP);
 		poll(nullptr, 0, 7000);
-		CHECK(applies(7003, "", 0, "host h2: its dfwd does not answer"));
+		CHECK(allows_port(7003, "", 0, "host h2: its dfwd does not answer"));
 		CHECK(opens(VM, 7003) && !opens(VM, 7002));
-		CHECK(applies(7004, "--wait 30", 1, "h2 has not activated*does not answer"));
+		CHECK(allows_port(7004, "--wait 30", 1, "h2 has not activated*does not answer"));
 	}
 	TEST("...nor another change, nor a question")
 	{
@@ -63,7 +63,7 @@ static void test_hung_dfwd(void)
 		dfwctl("status");
 		CHECK(or_show(strstr(printed, "later0"), "status") && does("bridge open later0"));
 		on(0);
-		CHECK(applies(7005, "--wait 30", 0, "active on 3 of 3") && does("flow list"));
+		CHECK(allows_port(7005, "--wait 30", 0, "active on 3 of 3") && does("flow list"));
 	}
 }
 
@@ -84,7 +84,7 @@ static void test_silent_dfwsyncd(void)
 		on(AWAY);
 		dfwd_end(SIGTERM);
 		on(0);
-		CHECK(enforces(POLICY("7006")) && applies(7007, "", 0, "host h2"));
+		CHECK(enforces(POLICY("7006")) && allows_port(7007, "", 0, "host h2"));
 		on(AWAY);
 		CHECK(dfwd_start() && soon_reaches(8, 2, 7007, true));
 		on(0);
