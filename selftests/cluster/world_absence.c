@@ -119,7 +119,7 @@ static void test_maintenance(void)
 		CHECK(fails("cluster maintenance h2 --reason disk", 2, "--for"));
 		CHECK(fails("cluster maintenance h2 --reason disk --for 91d", 2, "at most 90"));
 		on(1);
-		CHECK(fails("cluster maintenance h2 --reason disk --for 1h", 1, "operator host"));
+		CHECK(fails("cluster maintenance h2 --reason disk --for 1h", 2, "operator host"));
 		on(0);
 	}
 	TEST("it excuses no host on which a VM runs")

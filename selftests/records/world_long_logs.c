@@ -13,7 +13,6 @@
 
 /* See selftests/support/world/world.h. */
 extern size_t world_sent_bytes;
-extern pid_t world_slow_helpers;
 
 constexpr int BUSY = 2;
 constexpr size_t SLACK_BYTES = 30000;
@@ -51,13 +50,13 @@ static struct cost readiness(void)
 static struct cost closes_port(void)
 {
 	CHECK(writes(POLICY_FILE, RULES("no: drop in service tcp 7001\n")));
-	return cost_of(DRY_RUN, "{'diff':{'past':[{'dport':7001}]}}");
+	return cost_of(DRY_RUN, "{'past':[{'dport':7001}]}");
 }
 
 static struct cost closes_peer(void)
 {
 	CHECK(writes(POLICY_FILE, RULES("no: drop in from 10.77.0.8\n")));
-	return cost_of(DRY_RUN, "{'diff':{'past':[{'dport':7001}]}}");
+	return cost_of(DRY_RUN, "{'past':[{'dport':7001}]}");
 }
 
 /* Copies the busy VM's row of port 7000 for further peers. Their sample stays the same. */
@@ -130,10 +129,9 @@ int main(int argc, char **argv)
 	TEST("a dry run whose flow log cannot be read does not exit with 0")
 	{
 		on(1);
-		world_slow_helpers = host->dfwd;
+		CHECK(host_sql(FLOWS_DB, "PRAGMA user_version = 99"));
 		on(0);
 		CHECK(fails(DRY_RUN, 4, "host h1: cannot read the flow log"));
-		world_slow_helpers = 0;
 	}
 	return cluster_end();
 }
