@@ -249,7 +249,7 @@ static bool all_reported(const struct sync *sync)
 	return true;
 }
 
-/* Whether the host says that its datapath hangs, or still lacks a policy that came without it. */
+/* Whether the host has hung since before this rollout, or still lacks the previous policy. */
 static bool is_known_slow(const struct sync *sync, struct member *member)
 {
 	struct host_info info = {};
@@ -257,7 +257,9 @@ static bool is_known_slow(const struct sync *sync, struct member *member)
 	sync_host_info(sync, member->host, &info);
 	if (generation_equal(&info.active, &sync_manifest(sync)->active))
 		member->is_late = false;
-	return member->is_late || info.misses_from;
+	if (info.misses_from && info.misses_from <= sync_manifest(sync)->prepared.number)
+		return true;
+	return member->is_late;
 }
 
 static bool awaits_a_host(struct sync *sync)

@@ -443,8 +443,9 @@ migrate start vm3
 migrate rollback vm3
 migrate activate vm3
 END
-    RUN[cluster takeover]=1 RUN[vport grant]=1
-    works a vport grant vm3 && works a cluster takeover --host b
+    RUN[cluster maintenance]=1 RUN[cluster takeover]=1 RUN[vport grant]=1
+    works a cluster maintenance c --reason disk --for 1h && works a cluster maintenance c --end &&
+        works a vport grant vm3 && works a cluster takeover --host b
 }
 it "the commands of a cluster work" of_cluster
 knows_token() { works c token list && grep -q ann out; }

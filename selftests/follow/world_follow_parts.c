@@ -173,7 +173,9 @@ static void test_independence(void)
 		const char *prepared = "SELECT count(*) FROM revisions WHERE state = 1";
 		pid_t apply;
 
-		kill(hosts[2].dfwd, SIGSTOP);
+		/* The writer waits once for a host that does not prepare. */
+		on(2);
+		dfwd_end(SIGTERM);
 		on(0);
 		CHECK(writes(POLICY_FILE, "own: allow in service tcp 23\n"));
 		apply = spawn_words("dfwctl", "policy apply --wait 60 " POLICY_FILE, PRINTED_FILE);
@@ -181,7 +183,8 @@ static void test_independence(void)
 		for (int i = 0; i < 600 && streq(host_sql(STATE_DB, "%s", prepared), "0"); i++)
 			poll(NULL, 0, 100);
 		CHECK(follows_edit(1, 7001) && !opens(1, 23));
-		kill(hosts[2].dfwd, SIGCONT);
+		on(2);
+		CHECK(dfwd_start());
 		on(0);
 		CHECK(await_printed(apply) == 0 && has_port(1, 7001) && opens(1, 23));
 	}
