@@ -309,8 +309,8 @@ static void name_outside_peer(struct arena *arena, const struct policy *active,
 	}
 }
 
-/* Without `near`, reads the traffic of all vports, even if rules are wanted for only some of them. The grouping and
- * the detection of port scanners must not depend on that selection. */
+/* Without `near`, reads the traffic of all vports, even if rules are wanted for only some of them.
+ * The grouping and the detection of port scanners must not depend on that selection. */
 static int read_traffic(const struct dfw_context *context, struct suggest_request *request,
 			const struct string_list *near, struct flow_log_coverage *coverage)
 {
