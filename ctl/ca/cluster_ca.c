@@ -441,6 +441,9 @@ static enum exit_status end_membership(const struct invocation *call, bool forge
 		if (membership_is_refused(call, &change))
 			return EXIT_INPUT;
 	}
+	/* In the cluster log, a deadline says that the host has never joined. */
+	if (host && !old && authority_known(authority, host))
+		host->join_by = 0;
 	authority->revoking = old ? 0 : id;
 	if (id && forget)
 		status = authority_revocation(trust_bundle_forget(&authority->trust_bundle, id));

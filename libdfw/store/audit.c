@@ -168,6 +168,19 @@ int saved_audit_append_copies(struct db *db, const char *host,
 	return db_commit(&transaction);
 }
 
+const char *saved_audit_last_copy(struct db *db, struct arena *arena, const char *host)
+{
+	_cleanup_query_ struct db_query query =
+		db_query(db,
+			 "SELECT substr(entry ->> 'time', 1, 40) FROM audit WHERE host = ?"
+			 " AND failures = 0 AND json_valid(entry) ORDER BY position DESC LIMIT 1",
+			 DB_TEXT(host));
+
+	if (!db_next(&query))
+		return "";
+	return arena_strdup(arena, string_or(db_text(&query, 0), ""));
+}
+
 struct string_list saved_audit_hosts(struct db *db, struct arena *arena)
 {
 	_cleanup_query_ struct db_query query =

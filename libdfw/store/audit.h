@@ -85,6 +85,8 @@ struct audit_gap_list saved_audit_gaps(struct db *db, struct arena *arena, struc
 /* Appends copies of another host's changes, all or none. */
 int saved_audit_append_copies(struct db *db, const char *host,
 			      const struct audit_entry_list *entries);
+/* Returns the time of the last copy of a host's changes, or "". */
+const char *saved_audit_last_copy(struct db *db, struct arena *arena, const char *host);
 /* Returns the names of the hosts of which there are copies. */
 struct string_list saved_audit_hosts(struct db *db, struct arena *arena);
 

@@ -11,8 +11,8 @@
 #include "libdfw/pins/event_text.h"
 #include "libdfw/pins/view_pins.h"
 #include "ops/audit/audit.h"
-#include "ops/cluster/cluster_log_records.h"
 #include "ops/cluster/cluster_records.h"
+#include "ops/cluster/removed_hosts.h"
 #include "common/base/hash_table.h"
 #include "ops/rpc/instance.h"
 #include "ops/rpc/stream.h"
@@ -189,6 +189,8 @@ static void search_copies(struct db *db, struct arena *arena,
 		}
 		if (search.more)
 			*list_push(arena, &result->more_copies) = *host;
+		*list_push(arena, &result->kept) =
+			(struct string_entry){*host, saved_audit_last_copy(db, arena, *host)};
 	}
 }
 
@@ -314,31 +316,43 @@ static struct audit_entry entry_of_decision(struct arena *arena,
 	};
 }
 
-/* For hosts that have not answered, adds their entries from this host's copy of the cluster log. */
-static void add_absent_decisions(const char *instance, struct arena *arena,
-				 const struct audit_arguments *arguments,
-				 const struct host_audit_answers *answers, struct audit_lines *all)
+/* Returns this host's copy of the cluster log. Without dfwsyncd it is empty, and the reply lacks
+ * all other hosts anyway. */
+static struct listed_decision_list read_decisions(const char *instance, struct arena *arena)
 {
 	const struct dfw_context own = {.instance = instance,
 					.reply = arena_take_json(arena, json_object())};
-	struct audit_search search = begin_search(arena, arguments, SIZE_MAX);
 	struct listed_decision_list decisions;
 
-	if (operation_invoke(cluster_log_list, &own, arena, NULL, &decisions) < 0)
-		return;
-	for (size_t i = decisions.nr; i > 0; i--) {
-		const struct audit_entry entry = entry_of_decision(arena, &decisions.items[i - 1]);
+	operation_invoke(cluster_log_list, &own, arena, NULL, &decisions);
+	return decisions;
+}
+
+/* Adds the decisions of the hosts that have not answered. A new host may have answered by the name
+ * of a removed one. */
+static void add_absent_decisions(struct arena *arena, const struct audit_arguments *arguments,
+				 const struct listed_decision_list *decisions,
+				 const struct host_audit_answers *answers, struct audit_lines *all)
+{
+	const struct removed_host_list removed = removed_hosts_in(arena, decisions);
+	struct audit_search search = begin_search(arena, arguments, SIZE_MAX);
+
+	for (size_t i = decisions->nr; i > 0; i--) {
+		const struct listed_decision *decision = &decisions->items[i - 1];
+		const struct audit_entry entry = entry_of_decision(arena, decision);
+		const bool is_absent = !has_answered(answers, entry.host) ||
+				       removed_hosts_have(&removed, (uint32_t)decision->host);
 		_cleanup_json_ json_t *json = NULL;
 		_cleanup_free_ char *text = NULL;
 		const size_t nr_found = search.found.nr;
 		bool wants_more;
 
 		/* Skip the cluster log's housekeeping entries, which have no author. */
-		if (has_answered(answers, entry.host) || !entry.who)
+		if (!is_absent || !entry.who)
 			continue;
 		/* Applying a policy logs a "prepare" entry and an activation. Show only the
 		 * activation. */
-		if (streq(decisions.items[i - 1].kind, "prepare"))
+		if (streq(decision->kind, "prepare"))
 			continue;
 		json = record_encode(audit_entry, &entry);
 		text = must_have(json_dumps(json, JSON_COMPACT));
@@ -430,8 +444,7 @@ static const char *gap_text(struct arena *arena, const struct audit_gap *gap)
 }
 
 void audit_merge(const struct dfw_context *context, struct arena *arena,
-		 const struct audit_arguments *arguments, const struct host_audit_answers *answers,
-		 struct audit_lines *all)
+		 const struct host_audit_answers *answers, struct audit_lines *all)
 {
 	const bool asks_all_hosts = !context->local && !context->host;
 
@@ -459,9 +472,57 @@ void audit_merge(const struct dfw_context *context, struct arena *arena,
 	}
 	if (asks_all_hosts)
 		add_absent_changes(arena, answers, all);
-	if (asks_all_hosts && !arguments->failed)
-		add_absent_decisions(context->instance, arena, arguments, answers, all);
 	list_sort(all, compare_times);
+}
+
+/* Returns the time from which the answer claims to be complete: that of the search, or that of the
+ * newest action that `last` leaves out. */
+static const char *complete_since(struct arena *arena, const struct audit_arguments *arguments,
+				  const struct audit_lines *lines)
+{
+	const size_t nr = arguments->last ? count_actions(lines) : 0;
+	size_t skip = nr - MIN(nr, arguments->last);
+
+	for (size_t next = 0; skip;) {
+		_cleanup_arena_ struct arena batch = {};
+		const struct audit_action_list actions = next_actions(&batch, lines, &next);
+
+		if (skip <= actions.nr)
+			return arena_strdup(arena, actions.items[skip - 1].entry.time);
+		skip -= actions.nr;
+	}
+	return arena_strdup(arena, begin_search(arena, arguments, 0).since);
+}
+
+/* `since` may have a fraction of a second that `until` lacks, so only whole seconds count. */
+static void name_former_host(const struct dfw_context *context, struct arena *arena,
+			     const char *host, const char *since, const char *until)
+{
+	if (strncmp(until, since, strlen("2026-01-31T12:34:56")) < 0)
+		return;
+	if (context->host && !streq(context->host, host))
+		return;
+	reply_lacks_coded(context, host, CODED(RECORDS_LOST),
+			  arena_printf(arena,
+				       "was a member until %.19sZ; copies of its log lack its "
+				       "failed requests, and may lack changes",
+				       until));
+}
+
+/* Names the hosts that were members in the time of the answer, and that nobody can ask any more.
+ * Of one that has left by itself, only its copies tell. */
+static void name_former_hosts(const struct dfw_context *context, struct arena *arena,
+			      const char *since, const struct listed_decision_list *decisions,
+			      const struct host_audit_answers *answers)
+{
+	const struct removed_host_list removed = removed_hosts_in(arena, decisions);
+
+	list_for_each (host, &removed)
+		name_former_host(context, arena, host->name, since, host->at);
+	list_for_each (answer, answers)
+		list_for_each (kept, &answer->result->kept)
+			if (!has_answered(answers, kept->key))
+				name_former_host(context, arena, kept->key, since, kept->value);
 }
 
 /* Returns the number of other live hosts, but at least 1. */
@@ -516,6 +577,7 @@ static int search_cluster(const struct dfw_context *context, struct arena *arena
 	const bool asks_here = !context->host || streq(context->host, name);
 	const bool asks_others = context->host ? !asks_here : name && !context->local;
 	_cleanup_arena_ struct arena received = {};
+	struct listed_decision_list decisions = {};
 	struct host_audit_answers answers = {};
 	struct audit_lines lines = {};
 	struct host_audit own = {};
@@ -533,7 +595,14 @@ static int search_cluster(const struct dfw_context *context, struct arena *arena
 		add_answer(arena, &answers, name, &own);
 	list_for_each (line, &lines)
 		line->host = name;
-	audit_merge(context, arena, arguments, &answers, &lines);
+	if (name && !context->local)
+		decisions = read_decisions(context->instance, arena);
+	if (!context->host && !arguments->failed)
+		add_absent_decisions(arena, arguments, &decisions, &answers, &lines);
+	audit_merge(context, arena, &answers, &lines);
+	if (name && !context->local)
+		name_former_hosts(context, arena, complete_since(arena, arguments, &lines),
+				  &decisions, &answers);
 	arena_free(&received);
 	*result = audit_list(context, arena, &lines, arguments->last);
 	return 0;

@@ -40,7 +40,8 @@ OPERATION_DECLARE(audit, audit_arguments, audit_action_list);
 	  "the entries that its logs have lost, and that may match", .omit_empty = true)     \
 	F(audit_entry_list, copies, VIEWER, "the entries that it keeps for other hosts")     \
 	F(string_list, more_copies, VIEWER, "the hosts of which older copies were left out", \
-	  .omit_empty = true)
+	  .omit_empty = true)                                                                \
+	F(string_map, kept, VIEWER, "by host: the time of the last copy", .omit_empty = true)
 RECORD_DECLARE(host_audit, HOST_AUDIT_FIELDS);
 OPERATION_DECLARE(host_audit, audit_arguments, host_audit);
 
@@ -84,8 +85,7 @@ struct audit_lines {
 /* Copies the hosts' answers into `all`, and sorts it. The context's reply names each host whose
  * entries are incomplete. */
 void audit_merge(const struct dfw_context *context, struct arena *arena,
-		 const struct audit_arguments *arguments, const struct host_audit_answers *answers,
-		 struct audit_lines *all);
+		 const struct host_audit_answers *answers, struct audit_lines *all);
 /* Streams or returns the `last` actions of the sorted lines, or all if that is 0. */
 struct audit_action_list audit_list(const struct dfw_context *context, struct arena *arena,
 				    const struct audit_lines *lines, uint64_t last);

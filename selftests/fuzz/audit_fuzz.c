@@ -56,7 +56,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	_cleanup_json_ json_t *entries = json_array(), *reply = json_object();
 	_cleanup_json_ json_t *all = json_pack("{s:O, s:O}", "entries", entries, "copies", entries);
-	const struct audit_arguments arguments = {.last = 5, .failed = true};
+	constexpr uint64_t LAST = 5;
 	const struct dfw_context context = {.reply = reply};
 	_cleanup_arena_ struct arena arena = {};
 	struct host_audit_answers answers = {};
@@ -73,8 +73,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		record_again(entry);
 		answers.items[answers.nr++] = answer_of(&arena, "c", entry);
 	}
-	audit_merge(&context, &arena, &arguments, &answers, &lines);
-	if (audit_list(&context, &arena, &lines, arguments.last).nr > arguments.last)
+	audit_merge(&context, &arena, &answers, &lines);
+	if (audit_list(&context, &arena, &lines, LAST).nr > LAST)
 		abort();
 	return 0;
 }
