@@ -418,7 +418,7 @@ void vport_feed(struct sync *sync, struct core_vport *vport);
 /* Whether the vport's flow changes go only to replica hosts, and not to a move's destination or a
  * share group. If so, the replication of new flows and of light traffic may be delayed. */
 bool replicates_lazily(const struct core_vport *vport);
-uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
+uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t owner, uint32_t *hosts,
 		    uint32_t capacity);
 void replication_tick(struct sync *sync, struct core_vport *vport);
 void replication_choose(struct sync *sync);

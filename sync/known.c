@@ -50,9 +50,20 @@ void host_info_publish(struct sync *sync, bool head_is_covered)
 	sync->info.reads_packed = true;
 	sync->info.has_inventory = true;
 	sync->info.takes_large_objects = true;
-	/* A name and a few hashes always fit into an entry. */
+	strncpy(sync->info.site, sync_site(sync, sync->config.host), sizeof(sync->info.site) - 1);
+	/* Two names and a few hashes always fit into an entry. */
 	host_info_encode(&sync->info, value, &nr);
 	registry_put(&sync->registry, ENTRY_HOST, (struct uuid){0}, 0, (struct slice){value, nr});
+}
+
+const char *sync_site(const struct sync *sync, uint32_t host)
+{
+	const struct origin *origin;
+
+	if (host == sync->config.host)
+		return sync->config.site ? sync->config.site : "";
+	origin = registry_origin(&sync->registry, host);
+	return origin ? origin->site : "";
 }
 
 const struct host_info *sync_own_info(const struct sync *sync)

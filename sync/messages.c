@@ -490,8 +490,10 @@ int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX
 		put_u8(&writer, info->has_inventory);
 	if (info->takes_large_objects)
 		put_u8(&writer, info->takes_large_objects);
-	if (info->takes_large_objects && info->misses_from)
+	if (info->takes_large_objects && (info->misses_from || info->site[0]))
 		put_u32(&writer, info->misses_from);
+	if (info->takes_large_objects && info->site[0])
+		put_text(&writer, info->site);
 	return value_end(&writer, nr);
 }
 
@@ -522,8 +524,10 @@ int host_info_decode(struct slice value, struct host_info *info)
 		get_u8(&reader, &info->has_inventory);
 	if (reader_left(&reader))
 		get_u8(&reader, &info->takes_large_objects);
-	if (reader_left(&reader))
+	if (info->takes_large_objects && reader_left(&reader))
 		get_u32(&reader, &info->misses_from);
+	if (info->takes_large_objects && reader_left(&reader))
+		get_text(&reader, info->site);
 	if (reader.bad)
 		return -EBADMSG;
 	return 0;

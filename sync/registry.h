@@ -45,6 +45,7 @@ struct origin {
 	uint64_t saved; /* the version up to which registry_put_unsaved() has written the entries */
 	/* entries up to this version predate the host's last failure, and may be stale */
 	uint64_t outdated;
+	char site[WIRE_TEXT_LEN]; /* from its host entry */
 	size_t nr_deleted;
 	struct entry *others;	/* the chain of its few entries that are no vports */
 	struct entry **entries; /* sorted by version */

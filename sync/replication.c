@@ -394,14 +394,20 @@ static void rank_insert(struct rank *ranks, uint32_t capacity, uint32_t *nr, str
 	ranks[at] = rank;
 }
 
-static uint64_t weight_of(struct uuid vport, uint32_t host)
+/* The hosts of the owner's site outweigh all others. */
+static uint64_t weight_of(const struct sync *sync, struct uuid vport, uint32_t owner, uint32_t host)
 {
-	return sync_hash_mix(sync_hash_bytes(&vport, sizeof(vport), 2) ^ host);
+	const uint64_t weight = sync_hash_mix(sync_hash_bytes(&vport, sizeof(vport), 2) ^ host);
+	const char *site = sync_site(sync, owner);
+
+	if (site[0] && strcmp(site, sync_site(sync, host)) == 0)
+		return weight >> 1 | UINT64_C(1) << 63;
+	return weight >> 1;
 }
 
 /* Highest random weight (Thaler, Ravishankar 1998): when a host dies, only the vports that had it
  * as a replica host choose another. */
-uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without, uint32_t *hosts,
+uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t owner, uint32_t *hosts,
 		    uint32_t capacity)
 {
 	const struct hostmap *map = &sync->members.map;
@@ -412,11 +418,11 @@ uint32_t rendezvous(const struct sync *sync, struct uuid vport, uint32_t without
 		capacity = PULL_CANDIDATES;
 	for (size_t i = 0; capacity && i < map->nr; i++) {
 		const struct member *member = map->values[i];
+		const uint32_t host = member->host;
 
-		if (member->host != without &&
-		    (member->state == MEMBER_ALIVE || member->state == MEMBER_SUSPECT))
+		if (host != owner && member->state < MEMBER_DEAD)
 			rank_insert(ranks, capacity, &nr,
-				    (struct rank){weight_of(vport, member->host), member->host});
+				    (struct rank){weight_of(sync, vport, owner, host), host});
 	}
 	for (uint32_t i = 0; i < nr; i++)
 		hosts[i] = ranks[i].host;
@@ -827,7 +833,8 @@ static bool is_replica_host(const struct sync *sync, struct uuid vport, uint32_t
 	uint32_t nr = rendezvous(sync, vport, owner, hosts, sync->config.replicas);
 
 	return nr < sync->config.replicas ||
-	       (nr && weight_of(vport, sync->config.host) > weight_of(vport, hosts[nr - 1]));
+	       (nr && weight_of(sync, vport, owner, sync->config.host) >
+			      weight_of(sync, vport, owner, hosts[nr - 1]));
 }
 
 /* Whether a replica can be discarded. It is kept while its owner is dead, since it may be the last

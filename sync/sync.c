@@ -461,6 +461,18 @@ static void member_changed(void *data, const struct member *member)
 	}
 }
 
+static void note_site(struct sync *sync, const struct entry *entry)
+{
+	struct host_info info;
+
+	if (host_info_decode(entry_value(entry), &info) < 0 ||
+	    streq(info.site, entry->origin->site))
+		return;
+	strcpy(entry->origin->site, info.site);
+	sync->members_changed = true;
+	wake(sync, sync->now);
+}
+
 static void entry_changed(void *data, const struct entry *entry)
 {
 	struct sync *sync = data;
@@ -487,6 +499,7 @@ static void entry_changed(void *data, const struct entry *entry)
 		}
 		break;
 	case ENTRY_HOST:
+		note_site(sync, entry);
 		log_pull_on_host(sync, entry->origin->host);
 		rollout_on_host(sync);
 		if (sync->env->host_changed)

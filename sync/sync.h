@@ -42,6 +42,7 @@ struct sync_config {
 	 * two runs with the same incarnation, so that the reuse is detected. */
 	uint32_t base_version;
 	const char *name;
+	const char *site; /* NULL or "": none; must outlive the core */
 	const char *address;
 	const char *const *seeds; /* addresses to contact for joining; must outlive the core */
 	size_t nr_seeds;
@@ -170,6 +171,8 @@ void sync_ask_report(struct sync *sync, uint32_t host);
 /* Reads a host's report or its registry entry, whichever is newer. Returns -ENOENT if the entry has
  * not arrived. */
 int sync_host_info(const struct sync *sync, uint32_t host, struct host_info *info);
+/* Returns the site of a host, which may be this one; "" if it has none, or has not told it yet. */
+const char *sync_site(const struct sync *sync, uint32_t host);
 /* Returns this host's own report. */
 const struct host_info *sync_own_info(const struct sync *sync);
 

@@ -622,6 +622,7 @@ static const struct option_spec cluster_init_options[] = {
 	 .check = check_host_name},
 	LOCKOUT_OPTION,
 	OWN_ADDRESS(true),
+	OWN_SITE,
 	REPLICAS,
 	OWN_STORE("how the writer is chosen: local, or etcd=URL[,URL].. (local)"),
 	STORE_OPTIONS,

@@ -55,6 +55,13 @@ const char *check_host_name(const char *value)
 	return "is not a valid host name: letters, digits, '_', '-' and '.', at most 63";
 }
 
+const char *check_site_name(const char *value)
+{
+	if (host_name_valid(value))
+		return NULL;
+	return "is not a valid name of a site: letters, digits, '_', '-' and '.', at most 63";
+}
+
 const char *check_replicas(const char *value)
 {
 	if (strlen(value) == 1 && value[0] >= '0' && value[0] <= '2')
@@ -92,6 +99,7 @@ enum exit_status cluster_config_write(const struct invocation *call, const char 
 	char address[WIRE_TEXT_LEN];
 	struct cluster_settings settings = {
 		.name = name,
+		.site = given_value(call, "--site"),
 		.address = address,
 		.replicas = SOME_I64(replicas[0] - '0'),
 		.writer = writer,
@@ -305,4 +313,40 @@ const struct command cluster_address_command = {
 	.help = "give this host another address",
 	.signature = signature_of_new_address,
 	.run = run_cluster_address,
+};
+
+/* ---- cluster site ---------------------------------------------------------------------------- */
+
+static enum exit_status run_cluster_site(const struct invocation *call)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *site = given_argument(call);
+	struct cluster_settings settings;
+	enum exit_status status = cluster_folder_config(call, &arena, &settings);
+	char directory[PATH_MAX];
+
+	if (status != EXIT_DONE)
+		return status;
+	if (!streq(site, settings.site)) {
+		settings.site = site;
+		status = cluster_config_save(cluster_folder(call->instance, directory), &settings);
+		if (status != EXIT_DONE)
+			return status;
+		cluster_folder_changed(call);
+	}
+	if (call->json)
+		return print_record(site_setting, .site = site);
+	printf("this host is at the site %s\n", site);
+	return EXIT_DONE;
+}
+
+const struct command cluster_site_command = {
+	.name = "cluster site",
+	.audited = true,
+	.argument = {.name = "SITE", .help = "this host's data centre", .check = check_site_name},
+	.help = "set this host's site",
+	.details = "A host copies its flows within its site, as far as that has live hosts, and "
+		   "its audit log to another site.",
+	.signature = signature_of_site_setting,
+	.run = run_cluster_site,
 };

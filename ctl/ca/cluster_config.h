@@ -15,12 +15,15 @@
 const char *check_cluster_address(const char *value);
 const char *check_host_name(const char *value);
 const char *check_replicas(const char *value);
+const char *check_site_name(const char *value);
+
+#define OWN_SITE VALUE_OPTION("--site", "SITE", check_site_name, "this host's data centre")
 
 /* Whether --store, or the invitation's store, can be used here. Prints any error. */
 enum exit_status cluster_config_check(const struct invocation *call, const char *directory,
 				      const struct invitation *invitation);
-/* Writes cluster.json with --address, --replicas and the store, which makes this host a member.
- * Prints any error. */
+/* Writes cluster.json with --address, --site, --replicas and the store, which makes this host a
+ * member. Prints any error. */
 enum exit_status cluster_config_write(const struct invocation *call, const char *directory,
 				      const char *name, const struct invitation *invitation,
 				      bool writer);

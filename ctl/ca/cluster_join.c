@@ -385,6 +385,8 @@ static enum exit_status run_cluster_join(const struct invocation *call)
 	if (!member && !given(call, "--address"))
 		return input_error(
 			"--address is needed: the address where this host listens for the others");
+	if (member && given(call, "--site"))
+		return input_error("this host is a member already: `cluster site` sets its site");
 	if (member)
 		status = check_member(directory, invitation);
 	else
@@ -451,6 +453,7 @@ static enum exit_status run_cluster_adopt(const struct invocation *call)
 
 static const struct option_spec cluster_join_options[] = {
 	OWN_ADDRESS(false),
+	OWN_SITE,
 	REPLICAS,
 	{.name = "--via",
 	 .argument = "ADDR,..",

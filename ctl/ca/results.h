@@ -54,6 +54,9 @@ COMMAND_RESULT_DECLARE(trust_change, TRUST_CHANGE_FIELDS);
 #define NEW_ADDRESS_FIELDS(F) F(string, address, OPERATOR, "the new address")
 COMMAND_RESULT_DECLARE(new_address, NEW_ADDRESS_FIELDS);
 
+#define SITE_SETTING_FIELDS(F) F(string, site, OPERATOR, "this host's site")
+COMMAND_RESULT_DECLARE(site_setting, SITE_SETTING_FIELDS);
+
 #define RENEWAL_RESULT_FIELDS(F)                                                  \
 	F(string_list, renewed, OPERATOR, "the hosts that get a new certificate") \
 	F(string_list, expired, OPERATOR, "the hosts whose certificate or invitation has expired")

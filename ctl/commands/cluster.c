@@ -64,8 +64,10 @@ static void error_cell(struct table *table, const struct member_status *host)
 		table_cell(table, COLOR_YELLOW, "%s", error);
 }
 
-static void host_row(struct table *table, const struct member_status *host)
+static void host_row(struct table *table, const struct member_status *host, bool with_site)
 {
+	if (with_site)
+		text_cell(table, host->site);
 	table_cell(table, COLOR_BOLD, "%s%s", host->host, host->self ? " *" : "");
 	table_cell(table, COLOR_NONE, "%u", host->id);
 	text_cell(table, host->address);
@@ -82,14 +84,19 @@ static enum exit_status print_hosts(const struct invocation *call,
 				    const struct member_status_list *hosts)
 {
 	static const struct column columns[] = {
-		COLUMN("HOST"),	 NUMBERS("ID"),	      COLUMN("ADDRESS"),
-		COLUMN("STATE"), NUMBERS("PREPARED"), NUMBERS("ACTIVE"),
-		NUMBERS("LAG"),	 COLUMN("ROLE"),      COLUMN("ERROR"),
+		COLUMN("SITE"),	 COLUMN("HOST"),      NUMBERS("ID"),	 COLUMN("ADDRESS"),
+		COLUMN("STATE"), NUMBERS("PREPARED"), NUMBERS("ACTIVE"), NUMBERS("LAG"),
+		COLUMN("ROLE"),	 COLUMN("ERROR"),
 	};
-	_cleanup_table_ struct table *table = table_new(columns, ARRAY_SIZE(columns), call->color);
+	_cleanup_table_ struct table *table = NULL;
+	size_t first = 1;
 
 	list_for_each (host, hosts)
-		host_row(table, host);
+		if (host->site)
+			first = 0;
+	table = table_new(columns + first, ARRAY_SIZE(columns) - first, call->color);
+	list_for_each (host, hosts)
+		host_row(table, host, first == 0);
 	return finish_table(table);
 }
 

@@ -136,6 +136,7 @@
 	X(cluster_takeover)    \
 	X(cluster_store)       \
 	X(cluster_address)     \
+	X(cluster_site)        \
 	X(cluster_leave)
 
 #define MIGRATE_COMMANDS(X) \

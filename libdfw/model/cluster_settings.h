@@ -13,6 +13,7 @@ TYPE_DECLARE(store_urls, struct string_list);
 
 #define CLUSTER_SETTINGS_FIELDS(F)                                                               \
 	F(string, name, OPERATOR, "name of this host")                                           \
+	F(optional_string, site, OPERATOR, "its site", .omit_empty = true)                       \
 	F(string, address, OPERATOR, "where it listens, such as 10.0.0.1:7472")                  \
 	F(string_list, seeds, OPERATOR, "addresses at which it looks for the cluster")           \
 	F(optional_i64, replicas, OPERATOR, "hosts that keep a copy of each flow; by default 1") \

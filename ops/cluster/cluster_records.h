@@ -60,6 +60,8 @@ OPERATION_DECLARE(locate, locate_arguments, vport_location);
 	  .omit_empty = true)                                                                      \
 	F(string_map, stuck_copies, VIEWER, "by vport: why a copy of its flows does not complete", \
 	  .omit_empty = true)                                                                      \
+	F(string, audit_site, VIEWER, "the site that has a copy of all its audit log",             \
+	  .omit_empty = true)                                                                      \
 	F(string_list, unsaved, VIEWER, "what its dfwsyncd has failed to save", .omit_empty = true)
 RECORD_DECLARE(member_health, MEMBER_HEALTH_FIELDS);
 
@@ -108,6 +110,7 @@ RECORD_DECLARE(host_maintenance, HOST_MAINTENANCE_FIELDS);
 	F(string, host, VIEWER, "its name, or its id if the name is not known yet")             \
 	F(u32, id, VIEWER, "its number in certificates")                                        \
 	F(string, address, VIEWER, "the address where it listens")                              \
+	F(optional_string, site, VIEWER, "its site", .omit_empty = true)                        \
 	F(member_liveness, state, VIEWER, "alive, suspect, dead, left, leaving")                \
 	F(boolean, self, VIEWER, "true: this host")                                             \
 	F(boolean, writer, VIEWER, "true: it writes the policy")                                \

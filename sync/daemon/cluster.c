@@ -235,6 +235,7 @@ static int start_core(struct syncd *d)
 		.incarnation = cluster->incarnation,
 		.base_version = choose_base_version(),
 		.name = cluster->config.name,
+		.site = cluster->config.site,
 		.address = cluster->config.address,
 		.seeds = cluster->config.seeds,
 		.nr_seeds = cluster->config.nr_seeds,

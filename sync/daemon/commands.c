@@ -90,6 +90,7 @@ static int report_host(struct syncd *d, struct control_call *call, struct arena 
 		.free_bytes = file_system_free(d->disk.dir),
 		.stalled_moves = moves_stalled(d, arena),
 		.stuck_copies = moves_stuck_copies(d, arena),
+		.audit_site = audit_copy_site(d),
 		.unsaved = list_unsaved(d, arena),
 	};
 	const struct host_info info =

@@ -21,7 +21,10 @@ static bool take_settings(struct cluster_config *config, const struct cluster_se
 		return false;
 	if (replicas < 0 || replicas > 2 || settings->seeds.nr > CLUSTER_SEEDS)
 		return false;
+	if (settings->site && !text_fits(settings->site))
+		return false;
 	config->name = settings->name;
+	config->site = string_or(settings->site, "");
 	config->address = settings->address;
 	config->replicas = (uint32_t)replicas;
 	config->writer = settings->writer;
@@ -46,8 +49,8 @@ int syncd_config_read(const char *path, struct cluster_config *config)
 		return 0;
 	syncd_config_free(config);
 	if (r == 0)
-		return fail(-EBADMSG, "%s: name, address, seeds or replicas (0 to 2) is wrong",
-			    path);
+		return fail(-EBADMSG,
+			    "%s: name, site, address, seeds or replicas (0 to 2) is wrong", path);
 	if (r == -ENOENT || r == -EBADMSG)
 		return r;
 	return fail_errno(r, "%s", path);

@@ -15,6 +15,7 @@
 struct cluster_config {
 	struct arena arena; /* owns the strings */
 	const char *name;
+	const char *site; /* "": none */
 	const char *address;
 	/* addresses to contact for joining: the configured ones, and those of peers known before
 	 * the restart */

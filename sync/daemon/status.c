@@ -95,6 +95,7 @@ static struct member_status *add_host(struct status_call *status, uint32_t id, c
 	struct arena *arena = &status->arena;
 	struct member_status *host = list_push(arena, &status->hosts);
 	struct syncd *d = status->d;
+	const char *site = sync_site(d->cluster.sync, id);
 	char name[WIRE_TEXT_LEN];
 
 	*host = (struct member_status){
@@ -105,6 +106,8 @@ static struct member_status *add_host(struct status_call *status, uint32_t id, c
 		.writer = id == status->manifest.writer,
 		.maintenance = maintenance_of(d, arena, id),
 	};
+	if (site[0])
+		host->site = arena_strdup(arena, site);
 	set_progress(status, host, info);
 	/* A host without a name has published nothing yet. */
 	host->cluster_log_lags &= info->name[0] != '\0';
