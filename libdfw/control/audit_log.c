@@ -335,11 +335,3 @@ void audit_backlog_push(struct audit_backlog *backlog, const struct audit_entry 
 	audit_backlog_make_room(backlog, NULL);
 	push_copy(backlog, entry);
 }
-
-void audit_record(struct db *db, const struct audit_entry *entry, struct audit_backlog *uncopied)
-{
-	audit_tell(entry);
-	audit_append(db, entry);
-	if (entry->outcome == AUDIT_DONE)
-		audit_backlog_push(uncopied, entry);
-}

@@ -77,8 +77,4 @@ void audit_backlog_push(struct audit_backlog *backlog, const struct audit_entry 
 /* Removes and frees the oldest `nr` entries. SIZE_MAX: all. */
 void audit_backlog_drop(struct audit_backlog *backlog, size_t nr);
 
-/* Logs and saves an entry. If the request has succeeded, the entry is also queued in `uncopied`, to
- * be replicated to another host. */
-void audit_record(struct db *db, const struct audit_entry *entry, struct audit_backlog *uncopied);
-
 #endif

@@ -10,6 +10,8 @@ RECORD_DEFINE(audit_change, AUDIT_CHANGE_FIELDS);
 RECORD_DEFINE(audit_entry, AUDIT_ENTRY_FIELDS);
 RECORD_DEFINE(audit_gap, AUDIT_GAP_FIELDS);
 RECORD_DEFINE(audit_batch, AUDIT_BATCH_FIELDS);
+RECORD_DEFINE(audit_place, AUDIT_PLACE_FIELDS);
+RECORD_DEFINE(audit_page, AUDIT_PAGE_FIELDS);
 
 #define TRIMS	      8	   /* a full log is trimmed whenever such a part of its size is new */
 #define SHORT_CHANGES 1024 /* so many bytes of changes are no diff, and stay with their entry */
@@ -153,6 +155,67 @@ struct audit_gap_list saved_audit_gaps(struct db *db, struct arena *arena, struc
 			.count = (uint64_t)db_int(&query, 3),
 		};
 	return gaps;
+}
+
+/* Of several entries with one time, the first counts: a second copy is better than none. */
+static int64_t position_of(struct db *db, const struct audit_place *place)
+{
+	int64_t position;
+
+	if (place->time && place->time[0])
+		db_get_int(db, &position,
+			   "SELECT min(position) FROM audit WHERE host = '' AND failures = 0"
+			   " AND instr(entry, ?1) AND iif(json_valid(entry), entry ->> 'time', '')"
+			   " = ?1",
+			   DB_TEXT(place->time));
+	else
+		db_get_int(db, &position,
+			   "SELECT max(position) FROM audit WHERE host = '' AND failures = 0"
+			   " AND position <= ?",
+			   DB_INT(place->position));
+	return position;
+}
+
+static size_t encoded_bytes(const struct audit_entry *entry)
+{
+	_cleanup_json_ json_t *json = record_encode(audit_entry, entry);
+
+	return json_dumpb(json, NULL, 0, JSON_COMPACT) + 1;
+}
+
+int saved_audit_page(struct db *db, struct arena *arena, const struct audit_place *after,
+		     struct audit_page *page)
+{
+	const int64_t start = position_of(db, after);
+	_cleanup_query_ struct db_query query =
+		db_query(db,
+			 "SELECT position, entry FROM audit WHERE host = '' AND failures = 0"
+			 " AND position > ? ORDER BY position",
+			 DB_INT(start));
+	size_t bytes = 0;
+
+	*page = (struct audit_page){.end = start};
+	for (; db_next(&query); page->end = db_int(&query, 0)) {
+		json_t *json = json_loads(db_text(&query, 1), JSON_ALLOW_NUL, NULL);
+		struct audit_entry entry;
+
+		if (!json)
+			continue;
+		if (record_decode(audit_entry, arena_take_json(arena, json), arena, &entry) < 0)
+			continue;
+		if (encoded_bytes(&entry) > AUDIT_PAGE_BYTES)
+			entry.arguments = NULL;
+		if (encoded_bytes(&entry) > AUDIT_PAGE_BYTES)
+			entry.changes.nr = 0;
+		if (encoded_bytes(&entry) > AUDIT_PAGE_BYTES)
+			continue; /* it is damaged */
+		bytes += encoded_bytes(&entry);
+		page->more = bytes > AUDIT_PAGE_BYTES;
+		if (page->more)
+			break;
+		*list_push(arena, &page->entries) = entry;
+	}
+	return query.error;
 }
 
 int saved_audit_append_copies(struct db *db, const char *host,

@@ -71,6 +71,20 @@ RECORD_DECLARE(audit_gap, AUDIT_GAP_FIELDS);
 	  .omit_empty = true)
 RECORD_DECLARE(audit_batch, AUDIT_BATCH_FIELDS);
 
+/* A place in the log of this host's changes. */
+#define AUDIT_PLACE_FIELDS(F)                                                           \
+	F(i64, position, OPERATOR, "behind the entry with this position; 0: the start") \
+	F(optional_string, time, OPERATOR, "instead: behind the entry of this time")
+RECORD_DECLARE(audit_place, AUDIT_PLACE_FIELDS);
+
+#define AUDIT_PAGE_BYTES 31000 /* so that a page fits into one request to another host */
+
+#define AUDIT_PAGE_FIELDS(F)                                                 \
+	F(audit_entry_list, entries, OPERATOR, "changes, the oldest first") \
+	F(i64, end, OPERATOR, "the position behind them")                    \
+	F(boolean, more, OPERATOR, "true: further ones follow")
+RECORD_DECLARE(audit_page, AUDIT_PAGE_FIELDS);
+
 struct audit_log {
 	const char *host; /* "": this host */
 	bool failures;
@@ -82,6 +96,10 @@ int saved_audit_append(struct db *db, const struct audit_entry *entry);
 int saved_audit_add_gap(struct db *db, struct audit_log log, const struct audit_gap *gap);
 /* Returns the gaps of a log, one for each user. */
 struct audit_gap_list saved_audit_gaps(struct db *db, struct arena *arena, struct audit_log log);
+/* Reads this host's changes behind a place, or from the start if the log lacks that place. An entry
+ * that exceeds a page loses its arguments. */
+int saved_audit_page(struct db *db, struct arena *arena, const struct audit_place *after,
+		     struct audit_page *page);
 /* Appends copies of another host's changes, all or none. */
 int saved_audit_append_copies(struct db *db, const char *host,
 			      const struct audit_entry_list *entries);

@@ -196,12 +196,6 @@ static void save_lists(struct dfwd *d)
 	cluster->save_ns = 0;
 }
 
-static void tell_audited(struct dfwd *d)
-{
-	send_notice(d, &operation_link_audited, &d->cluster.audited.batch, NULL, 0);
-	audit_backlog_drop(&d->cluster.audited, SIZE_MAX);
-}
-
 static void tell_sought(struct dfwd *d)
 {
 	_cleanup_arena_ struct arena arena = {};
@@ -226,8 +220,9 @@ void cluster_link_turn(struct dfwd *d)
 		send_notice(d, &operation_link_quarantined, &(struct empty){}, NULL, 0);
 	d->editor.quarantines.untold = false;
 	control_send_replies(d);
-	if (d->cluster.link.fd >= 0 && d->cluster.audited.batch.entries.nr)
-		tell_audited(d);
+	if (d->cluster.link.fd >= 0 && d->cluster.has_audited)
+		send_notice(d, &operation_link_audited, &(struct audit_batch){}, NULL, 0);
+	d->cluster.has_audited = false;
 	tell_sought(d);
 	slot_set_foreach (&vports->news.unsent, slot)
 		slot_set_put(&d->cluster.held, slot, true);
@@ -252,7 +247,6 @@ void cluster_link_close(struct dfwd *d)
 {
 	if (d->instance.ready && !d->instance.detached)
 		vports_save(&d->realised);
-	audit_backlog_drop(&d->cluster.audited, SIZE_MAX);
 	sync_link_close(&d->cluster.link);
 }
 

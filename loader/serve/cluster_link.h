@@ -4,7 +4,6 @@
 
 #include <stdint.h>
 
-#include "libdfw/control/audit_log.h"
 #include "libdfw/control/sync_link.h"
 #include "loader/state/slot_set.h"
 
@@ -21,7 +20,7 @@ struct cluster_link {
 	uint64_t save_ns;
 	uint64_t save_retry_ns;	      /* when to retry after a failed save */
 	struct slot_set held;	      /* vports that may be migrating, which postpones saving */
-	struct audit_backlog audited; /* audit entries that dfwsyncd has not got yet */
+	bool has_audited;	      /* dfwsyncd does not know of a change in the audit log */
 	uint64_t reports;	      /* counts the reported vports, for their stamps */
 	uint32_t hash;		      /* of the vports, if `is_hashed` */
 	size_t nr_hashed;	      /* how many vports that covers */

@@ -35,6 +35,15 @@
 
 /* ---- audit-add, audit-keep ------------------------------------------------------------------- */
 
+static void audit_write(void *daemon, const struct audit_entry *entry)
+{
+	struct dfwd *d = daemon;
+
+	audit_tell(entry);
+	audit_append(d->instance.db, entry);
+	d->cluster.has_audited |= entry->outcome == AUDIT_DONE;
+}
+
 static int add_audit_entries(const struct dfwd_request *request, struct arena *arena,
 			     const struct audit_batch *batch, struct empty *result)
 {
@@ -46,21 +55,31 @@ static int add_audit_entries(const struct dfwd_request *request, struct arena *a
 		saved_audit_add_gap(request->d->instance.db, log, batch->lost);
 	}
 	list_for_each (entry, &batch->entries)
-		audit_record(request->d->instance.db, entry, &request->d->cluster.audited);
+		audit_write(request->d, entry);
 	return 0;
 }
 DFWD_SERVES(audit_add, add_audit_entries);
 DFWD_SERVES(link_audit, add_audit_entries);
 
+static int read_audit_page(const struct dfwd_request *request, struct arena *arena,
+			   const struct audit_place *after, struct audit_page *page)
+{
+	return saved_audit_page(request->d->instance.db, arena, after, page);
+}
+DFWD_SERVES(link_audit_page, read_audit_page);
+
 static int keep_audit_copy(const struct dfwd_request *request, struct arena *arena,
-			   const struct audit_batch *batch, struct empty *result)
+			   const struct audit_batch *batch, struct audit_place *last)
 {
 	const char *sender = request->reply->from;
+	struct db *db = request->d->instance.db;
 
-	(void)arena, (void)result;
 	if (!sender || !sender[0])
 		return fail(-EINVAL, "only another host leaves a copy of its audit log");
-	return saved_audit_append_copies(request->d->instance.db, sender, &batch->entries);
+	if (batch->entries.nr)
+		return saved_audit_append_copies(db, sender, &batch->entries);
+	last->time = saved_audit_last_copy(db, arena, sender);
+	return 0;
 }
 DFWD_SERVES(audit_keep, keep_audit_copy);
 
@@ -280,13 +299,6 @@ static int run_call(struct control_call *call)
 	struct dfwd *d = call->daemon;
 
 	return policy_queue_submit(&d->policy_queue, call);
-}
-
-static void audit_write(void *daemon, const struct audit_entry *entry)
-{
-	struct dfwd *d = daemon;
-
-	audit_record(d->instance.db, entry, &d->cluster.audited);
 }
 
 /* ---- Who may ask for what -------------------------------------------------------------------- */

@@ -46,9 +46,10 @@ RECORD_DECLARE(host_audit, HOST_AUDIT_FIELDS);
 OPERATION_DECLARE(host_audit, audit_arguments, host_audit);
 
 /* These ask dfwd to append to the audit log. audit-add carries the entries of another program on
- * this host, and audit-keep carries backup copies of another host's entries. */
+ * this host, and audit-keep carries backup copies of another host's entries. Without entries, it
+ * tells how far the copy goes; release 0.9 does not. */
 OPERATION_DECLARE(audit_add, audit_batch, empty);
-OPERATION_DECLARE(audit_keep, audit_batch, empty);
+OPERATION_DECLARE(audit_keep, audit_batch, audit_place);
 
 /* The operation of an entry that names the waived checks of a generation, in its "force". */
 #define AUDIT_WAIVER "policy-waive"

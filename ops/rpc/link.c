@@ -69,4 +69,5 @@ LINK_OPERATION(link_endpoints, "link-endpoints", IN_DFWD);
 LINK_OPERATION(link_recovery_vports, "link-recovery-vports", IN_DFWD);
 LINK_OPERATION(link_recovery_end, "link-recovery-end", IN_DFWD);
 LINK_OPERATION(link_audit, "link-audit", IN_DFWD);
+LINK_OPERATION(link_audit_page, "link-audit-page", IN_DFWD);
 LINK_OPERATION(link_ping, "link-ping", IN_DFWD);

@@ -45,7 +45,7 @@ RECORD_DECLARE(vport_news, VPORT_NEWS_FIELDS);
 OPERATION_DECLARE(link_hello, dfwd_hello, empty);
 /* Reports this host's vports: all of them after link-hello, and from then on only changes. */
 OPERATION_DECLARE(link_vports, vport_news, empty);
-/* Passes on new audit log entries, so that another host can keep a copy. */
+/* The audit log has new changes to copy. Only release 0.9 puts them into the batch. */
 OPERATION_DECLARE(link_audited, audit_batch, empty);
 
 /* ---- The policy ------------------------------------------------------------------------------ */
@@ -220,6 +220,8 @@ OPERATION_DECLARE(link_recovery_vports, recovered_vports, recovery_progress);
 OPERATION_DECLARE(link_recovery_end, recovery_summary, empty);
 /* Appends dfwsyncd's entries to the audit log, which only root can write. */
 OPERATION_DECLARE(link_audit, audit_batch, empty);
+/* Reads this host's changes, for the host that keeps their copy. */
+OPERATION_DECLARE(link_audit_page, audit_place, audit_page);
 
 #define LIST_VERDICT_FIELDS(F)                                                                   \
 	F(boolean, differs, OPERATOR, "the daemons' lists of vports differ", .omit_empty = true) \

@@ -248,6 +248,7 @@ DFWD(link_endpoints)
 DFWD(link_recovery_vports)
 DFWD(link_recovery_end)
 DFWD(link_audit)
+DFWD(link_audit_page)
 DFWD(link_ping)
 
 #undef CLUSTER

@@ -146,7 +146,5 @@ void syncd_stop(struct syncd *d)
 	audit_backlog_drop(&d->audit.changes, SIZE_MAX);
 	audit_backlog_drop(&d->audit.failures, SIZE_MAX);
 	audit_backlog_drop(&d->audit.sending, SIZE_MAX);
-	audit_backlog_drop(&d->audit.uncopied, SIZE_MAX);
-	audit_backlog_drop(&d->audit.copying, SIZE_MAX);
 	loop_close(&d->loop);
 }
