@@ -9,17 +9,21 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <poll.h>
+#include <sodium.h>
 #include <sys/stat.h>
 
 #include "libdfw/control/control.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/state_format.h"
 #include "libdfw/store/migrations/folder.h"
+#include "ops/cluster/ca_holders.h"
 #include "ops/rpc/instance.h"
+#include "ops/status/problems.h"
 #include "ops/flows/flow_log.h"
 #include "libdfw/store/flow_db.h"
 #include "libdfw/store/recovery.h"
 #include "libdfw/store/sync_db.h"
+#include "ctl/ca/backup.h"
 #include "ctl/ca/cluster_folder.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
@@ -30,6 +34,7 @@
 #include "ctl/ca/results.h"
 
 #define PREVIOUS       "before-restore" /* in the state folder: the state before the last restore */
+#define UNPACKED       CONTROL_STATE_DIR "/.restore.XXXXXX"
 #define REPORT_WAIT_MS 30000
 #define REPORT_POLL_MS 100
 #define TRIES	       10
@@ -151,6 +156,15 @@ static int write_archive(const char *instance, const char *state, const char *sc
 			-1, fd);
 }
 
+/* A backup is made on a full disk too, so a failure only lets `status` warn too early. */
+static void note_backup(const char *state)
+{
+	char path[PATH_MAX], now[32];
+
+	snprintf(now, sizeof(now), "%lld\n", (long long)time(nullptr));
+	file_replace(path_in(state, LAST_BACKUP_FILE, path), now, strlen(now));
+}
+
 static enum exit_status run_backup(const struct invocation *call)
 {
 	_cleanup_prepared_ struct prepared_file file = {};
@@ -188,6 +202,7 @@ static enum exit_status run_backup(const struct invocation *call)
 	r = fsync(fd) < 0 ? -errno : file_commit(&file);
 	if (r < 0)
 		return failed_at(name, r);
+	note_backup(state);
 	if (directory_has(state, "ca/ca.key"))
 		print_backup(call, true, "this host's state and the cluster's CA; keep it secret");
 	else
@@ -227,20 +242,23 @@ static const char *state_fault(const char *state, bool ca_only)
 	return NULL;
 }
 
-static enum exit_status refuse_backup(const struct invocation *call, const char *reason)
+static enum exit_status refuse_backup(const char *name, const char *reason)
 {
-	return input_error("%s: is no usable backup: %s; nothing was changed", given_argument(call),
-			   reason);
+	return input_error("%s: is no usable backup: %s; nothing was changed", name, reason);
 }
 
-static enum exit_status unpack(const struct invocation *call, const char *folder, const char *state)
+/* Unpacks a backup into a new `folder`, which is UNPACKED at first. The caller removes it. */
+static enum exit_status unpack(const char *name, bool ca_only, char *folder, char state[PATH_MAX])
 {
-	const char *name = given_argument(call), *fault;
 	_cleanup_close_ int fd = open(name, O_RDONLY | O_CLOEXEC);
+	const char *fault;
 	int r;
 
 	if (fd < 0)
 		return input_error("%s: %s", name, strerror(errno));
+	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
+		return failed_at(CONTROL_STATE_DIR, -errno);
+	path_in(folder, "state", state);
 	r = tool_run(WORDS("tar", "--extract", "--gzip", "--file=-", "--no-same-owner",
 			   "--warning=no-timestamp", "--directory", folder),
 		     fd, -1);
@@ -251,9 +269,9 @@ static enum exit_status unpack(const struct invocation *call, const char *folder
 	else if (nftw(folder, vet_unpacked, 16, FTW_PHYS))
 		fault = "it has links or devices";
 	else
-		fault = state_fault(state, given(call, "--ca"));
+		fault = state_fault(state, ca_only);
 	if (fault)
-		return refuse_backup(call, fault);
+		return refuse_backup(name, fault);
 	return EXIT_DONE;
 }
 
@@ -379,7 +397,7 @@ static enum exit_status merge_with_present(const struct invocation *call, const 
 	if (r == 0)
 		return EXIT_DONE;
 	if (r == -EBADMSG || r == -EPROTO)
-		return refuse_backup(call, failure_text(r));
+		return refuse_backup(given_argument(call), failure_text(r));
 	print_error("%s; nothing was changed", failure_text(r));
 	if (r == -ENOLINK)
 		return EXIT_INPUT;
@@ -474,12 +492,62 @@ static enum exit_status restore_ca(const struct invocation *call, const char *st
 	return print_backup(call, true, "this host has the cluster's CA now");
 }
 
+static enum exit_status keep_standby(const char *instance, const char *state,
+				     const struct public_key *key)
+{
+	char text[2 * KEY_BYTES + 1], ca[PATH_MAX], path[PATH_MAX], previous[PATH_MAX];
+	int r;
+
+	sodium_bin2hex(text, sizeof(text), key->bytes, KEY_BYTES);
+	path_in(state, "ca", ca);
+	r = file_replace(path_in(ca, STANDBY_CA_KEY, path), text, strlen(text));
+	if (r == 0)
+		r = replace_folder(ca, state_path(instance, STANDBY_CA_FOLDER, path),
+				   path_in(state, PREVIOUS, previous));
+	if (r < 0)
+		return failed_at(path, r);
+	return EXIT_DONE;
+}
+
+enum exit_status backup_take_standby(const struct invocation *call, const char *file,
+				     bool only_checks)
+{
+	char folder[] = UNPACKED, state[PATH_MAX], ca[PATH_MAX];
+	_cleanup_identity_ struct identity *self = nullptr;
+	enum exit_status status = cluster_folder_identity(call, &self);
+	struct public_key key;
+
+	if (status == EXIT_DONE)
+		status = unpack(file, true, folder, state);
+	if (status == EXIT_DONE &&
+	    !restore_trusts_ca(path_in(state, "ca", ca), &self->trust_bundle, &key))
+		status = refuse_backup(file, "its CA is damaged, retired or of another cluster");
+	if (status == EXIT_DONE && !only_checks)
+		status = keep_standby(call->instance, state, &key);
+	directory_remove(folder);
+	return status;
+}
+
+static enum exit_status restore_standby(const struct invocation *call)
+{
+	enum exit_status status;
+
+	if (!given(call, "--ca") || !given_argument(call) || given(call, "--report"))
+		return input_error("--standby needs --ca and FILE");
+	status = backup_take_standby(call, given_argument(call), false);
+	if (status != EXIT_DONE)
+		return status;
+	return print_backup(call, true, "this host keeps the CA for `cluster recover`");
+}
+
 static enum exit_status run_restore(const struct invocation *call)
 {
-	char folder[] = CONTROL_STATE_DIR "/.restore.XXXXXX", state[PATH_MAX];
+	char folder[] = UNPACKED, state[PATH_MAX];
 	const bool afterwards = given(call, "--report") || is_forced(call, CHECK_LOST_HOSTS);
 	enum exit_status status;
 
+	if (given(call, "--standby"))
+		return restore_standby(call);
 	if (afterwards && !given_argument(call) && !given(call, "--ca"))
 		return await_recovery(call);
 	if (given(call, "--report") || !given_argument(call))
@@ -489,9 +557,7 @@ static enum exit_status run_restore(const struct invocation *call)
 		return command_error(
 			"stop the daemons first: `systemctl stop dfwsyncd dfwd`; the kernel "
 			"keeps enforcing meanwhile");
-	if ((mkdir(CONTROL_STATE_DIR, 0755) < 0 && errno != EEXIST) || !mkdtemp(folder))
-		return failed_at(CONTROL_STATE_DIR, -errno);
-	status = unpack(call, folder, path_in(folder, "state", state));
+	status = unpack(given_argument(call), given(call, "--ca"), folder, state);
 	if (status == EXIT_DONE) {
 		if (given(call, "--ca"))
 			status = restore_ca(call, state);
@@ -507,6 +573,7 @@ static enum exit_status run_restore(const struct invocation *call)
 
 static const struct option_spec restore_options[] = {
 	{.name = "--ca", .help = "take only the cluster's CA, onto another member"},
+	{.name = "--standby", .help = "with --ca: leave it unused until `cluster recover`"},
 	{.name = "--report",
 	 .help = "wait until the restored host has caught up, and list what was newer"},
 	FORCE_OPTION(CHECK_LOCKOUT | CHECK_LOST_HOSTS, 0),
@@ -519,7 +586,9 @@ const struct command backup_command = {
 	.help = "back up this host's state and configuration to a file",
 	.details = "The file is a tar archive with dfwd's configuration and the state folder, "
 		   "including the flow history and this host's keys. The daemons can keep running. "
-		   "If only the flow history cannot be read, the exit status is 4.",
+		   "If only the flow history cannot be read, the exit status is 4. Once it is "
+		   "enabled, dfw-backup@INSTANCE.timer writes /var/backups/dfw/INSTANCE.backup "
+		   "each night.",
 	.signature = signature_of_backup_result,
 	.run = run_backup,
 };

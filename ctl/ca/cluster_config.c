@@ -7,6 +7,7 @@
 
 #include "libdfw/model/policy/policy_members.h"
 #include "common/base/dict.h"
+#include "common/base/word_list.h"
 #include "libdfw/store/state_db.h"
 #include "libdfw/store/members.h"
 #include "ops/cluster/cluster_log_records.h"
@@ -214,38 +215,48 @@ void membership_warn_of_settings(const struct invocation *call, const char *host
 			    host, names);
 }
 
-void membership_warn_of_feeds(const struct invocation *call, const char *host)
+struct string_list membership_feeds_of(const struct invocation *call, struct arena *arena,
+				       const char *hosts)
 {
 	const struct dfw_context context = {.instance = call->instance, .local = true};
 	const struct log_list_arguments query = {.kind = "members"};
 	_cleanup_dict_ struct string_set lists = {};
-	_cleanup_arena_ struct arena arena = {};
 	_cleanup_json_ json_t *reply = NULL;
 	_cleanup_db_ struct db *db = NULL;
 	struct listed_decision_list entries;
+	struct string_list feeds = {};
 
-	operation_call_typed(&context, OPERATION(cluster_log_list), &arena, &query, &entries,
+	operation_call_typed(&context, OPERATION(cluster_log_list), arena, &query, &entries,
 			     &reply);
 	/* A feed's list has the name GROUP@FEED, and its host has made the newest entry. */
 	list_for_each (entry, &entries) {
 		const char *list = json_text_or(entry->content, "group", "");
 
-		if (policy_members_feed(list) && streq(entry->where, host))
+		if (policy_members_feed(list) && word_listed(hosts, entry->where))
 			string_set_add(&lists, list);
 		else
 			dict_remove(&lists, list);
 	}
 	if (!dict_size(&lists) || state_db_read(call->instance, &db) < 0)
-		return;
-	dict_for_each_key (list, &lists) {
-		const char *feed = strchr(list, '@') + 1;
-
+		return feeds;
+	dict_for_each_key (list, &lists)
 		if (saved_members_exist(db, list))
-			print_error(
-				"warning: nobody updates the feed %s of host %s any more, and its "
-				"last list stays in group %.*s; `dfwctl feed add %s URL` on "
-				"another host continues it",
-				feed, host, (int)strcspn(list, "@"), list, feed);
+			*list_push(arena, &feeds) = arena_strdup(arena, list);
+	return feeds;
+}
+
+void membership_warn_of_feeds(const struct invocation *call, const char *host)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct string_list lists = membership_feeds_of(call, &arena, host);
+
+	list_for_each (list, &lists) {
+		const char *feed = strchr(*list, '@') + 1;
+
+		print_error("warning: nobody updates the feed %s of host %s any more, and its last "
+			    "list stays in group %.*s; `dfwctl feed add %s URL` on another host "
+			    "continues it",
+			    feed, host, (int)strcspn(*list, "@"), *list, feed);
 	}
 }
 

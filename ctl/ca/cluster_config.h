@@ -38,7 +38,11 @@ void cluster_config_add_seed(struct invitation *invitation, const char *address)
 bool membership_is_refused(const struct invocation *call, const struct membership_change *change);
 /* Names the VMs and machines that have a setting from a host which is being revoked. */
 void membership_warn_of_settings(const struct invocation *call, const char *host);
-/* Names the feeds that a forgotten host has downloaded, as far as the cluster log tells. */
+/* Returns the lists, as GROUP@FEED, that these hosts download, as far as the cluster log tells.
+ * Spaces separate their names. */
+struct string_list membership_feeds_of(const struct invocation *call, struct arena *arena,
+				       const char *hosts);
+/* Names those of a forgotten host. */
 void membership_warn_of_feeds(const struct invocation *call, const char *host);
 
 #endif

@@ -507,12 +507,11 @@ static int keep_certificate(const char *present, const char *restored, struct id
 	return r;
 }
 
-/* Whether the CA in the folder has an intact key that the trust bundle trusts. */
-static bool is_trusted_ca(const char *folder, const struct trust_bundle *trust_bundle)
+bool restore_trusts_ca(const char *folder, const struct trust_bundle *trust_bundle,
+		       struct public_key *newest)
 {
 	_cleanup_free_ struct secret_key *keys = NULL;
 	char path[PATH_MAX];
-	struct public_key newest;
 	bool is_whole;
 	size_t nr;
 
@@ -521,9 +520,9 @@ static bool is_trusted_ca(const char *folder, const struct trust_bundle *trust_b
 	    nr < sizeof(*keys))
 		return false;
 	is_whole = secret_key_whole(keys) && nr % sizeof(*keys) == 0;
-	newest = secret_key_public(keys);
+	*newest = secret_key_public(keys);
 	sodium_memzero(keys, nr);
-	return is_whole && trust_bundle_trusts(trust_bundle, &newest);
+	return is_whole && trust_bundle_trusts(trust_bundle, newest);
 }
 
 /* Keeps the present keys of the CA, which may have come to this host or been rotated after the
@@ -533,9 +532,10 @@ static int keep_ca(const struct merge *merge, const struct trust_bundle *trust_b
 	static const char *const files[] = {"ca.key", "hosts.json", "trust-bundle", "api-ca.key",
 					    "api-ca.pem"};
 	char present[PATH_MAX], restored[PATH_MAX], from[PATH_MAX], to[PATH_MAX];
+	struct public_key key;
 	int r;
 
-	if (!is_trusted_ca(path_in(merge->present.folder, "ca", present), trust_bundle))
+	if (!restore_trusts_ca(path_in(merge->present.folder, "ca", present), trust_bundle, &key))
 		return 0;
 	r = directory_make(path_in(merge->restored.folder, "ca", restored), 0700);
 	if (r < 0)

@@ -13,4 +13,10 @@
  */
 int restore_merge(const char *instance, const char *present, const char *restored, bool force);
 
+struct public_key;
+struct trust_bundle;
+/* Whether the CA in the folder has an intact key, *newest, that the trust bundle trusts. */
+bool restore_trusts_ca(const char *folder, const struct trust_bundle *trust_bundle,
+		       struct public_key *newest);
+
 #endif

@@ -128,6 +128,7 @@
 	X(cluster_forget)      \
 	X(cluster_renew)       \
 	X(cluster_adopt)       \
+	X(cluster_recover)     \
 	X(cluster_rotate)      \
 	X(cluster_status)      \
 	X(sync_status)         \

@@ -3,6 +3,7 @@
 #include "ops/rpc/instance.h"
 #include "libdfw/pins/view.h"
 #include "ops/status/problems.h"
+#include "ctl/ca/cluster_recover.h"
 #include "ctl/cli/api_probe.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/options.h"
@@ -110,8 +111,10 @@ static enum exit_status list_problems(const struct invocation *call)
 		status = print_problems(call, &problems);
 	if (status != EXIT_DONE)
 		return status;
-	if (!call->json && !remote_api_in_use())
+	if (!call->json && !remote_api_in_use()) {
+		cluster_recover_foresee(call);
 		print_bypass(call->instance);
+	}
 	return status_by_problems(&problems);
 }
 
@@ -137,8 +140,9 @@ const struct command doctor_command = {
 	.help = "check this host and the cluster, and give advice",
 	.details = "Lists the problems of `status`, even without dfwd. It adds the warnings of all "
 		   "hosts, a complete comparison of their kernels with the policy, and a test of "
-		   "this host's dfw-api. It exits with 1 if there is an error. The last line says "
-		   "whether this host's bypass is on, or the first cause against it.",
+		   "this host's dfw-api. It exits with 1 if there is an error. It then says what "
+		   "the loss of each site would cost, and whether this host's bypass is on, or the "
+		   "first cause against it.",
 	.operation = "doctor",
 	.run = run_doctor,
 };

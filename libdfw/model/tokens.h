@@ -14,6 +14,9 @@
 #define TOKENS_SUSPENDED_TEXT                                                                   \
 	"tokens are suspended, since they may have been revoked after the backup: see `dfwctl " \
 	"token list`, and `token resume`"
+/* so long before the end of a token, `status` warns */
+constexpr int64_t TOKEN_WARNING_S = 14 * 86400;
+
 #define TOKEN_KIND     "token" /* the kind of a token's entries in the cluster log */
 #define TOKEN_PREFIX   "dfw_"  /* a token is "dfw_ID_SECRET" */
 #define TOKEN_ID_LEN   16      /* hexadecimal digits */
@@ -40,6 +43,8 @@ ENUM_DECLARE(login_method);
 	F(string, hash, OPERATOR, "the SHA-256 of the secret or of the client certificate")  \
 	F(string, group, OPERATOR, "the group at the OpenID provider", .omit_empty = true)   \
 	F(i64, expires, OPERATOR, "its end, in seconds since 1970")                          \
+	F(boolean, is_brief, OPERATOR, "it was made for so short a time that nothing warns", \
+	  .key = "brief", .omit_empty = true)                                                \
 	F(string, added_by, OPERATOR, "the user that has added it")                          \
 	F(boolean, of_cluster, OPERATOR, "it is valid only while the cluster log has it",    \
 	  .omit_empty = true)                                                                \

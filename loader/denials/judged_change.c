@@ -1,6 +1,8 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Lists the vports and machines of all hosts, as they are before and after a change. Stopped VMs
  * count as running, since a denial must still hold when they start. */
+#include "common/base/word_list.h"
+#include "libdfw/model/vports/claims.h"
 #include "loader/denials/judged_change.h"
 #include "policy/analyse/witness.h"
 #include "policy/identity_tags.h"
@@ -128,14 +130,28 @@ void judged_change_forget_own(struct judged_change *judged)
 	judged->nr_changed = judged->vports.nr;
 }
 
-void judged_change_forget_remote(struct judged_change *judged, const char *host)
+/* Whether other vports have won all its addresses, as when its VM has been started anew. */
+static bool is_replaced(const struct realised *realised, const struct remote_vport *remote)
+{
+	const struct vport_conflict *conflict = conflicts_find(&realised->conflicts, remote->uuid);
+	uint32_t won_by_others;
+
+	if (!conflict || !remote->vport.nr_addresses || remote->vport.nr_prefixes)
+		return false;
+	won_by_others = conflict->lost_addresses & ~conflict->disputed_addresses;
+	return (size_t)__builtin_popcount(won_by_others) == remote->vport.nr_addresses;
+}
+
+void judged_change_forget_remote(struct judged_change *judged, const char *hosts)
 {
 	const struct remote_vports *remote = &judged->realised->remote;
 
 	for (size_t i = 0; i < remote->nr; i++) {
 		const size_t row = judged->vports.nr;
 
-		if (!host || streq(host, remote->list[i]->host))
+		if (hosts && is_replaced(judged->realised, remote->list[i]))
+			continue;
+		if (!hosts || word_listed(hosts, remote->list[i]->host))
 			add_unfiltered(judged, &remote->list[i]->vport, nullptr);
 		if (row < judged->vports.nr && remote->list[i]->revoked) {
 			judged->vports.items[row].sides[BEFORE_CHANGE].ambiguous = true;

@@ -35,8 +35,8 @@ static inline bool judged_rule_is_in_force(const struct policy *policy, const st
 void judged_change_add_edited(struct judged_change *judged, const struct proposed_change *change);
 /* Adds this host's vports, as hosts see them that forget this one. */
 void judged_change_forget_own(struct judged_change *judged);
-/* Likewise for those of another host, or with nullptr of all others. */
-void judged_change_forget_remote(struct judged_change *judged, const char *host);
+/* Likewise for those of these hosts, which spaces separate, or with nullptr of all others. */
+void judged_change_forget_remote(struct judged_change *judged, const char *hosts);
 /* Adds all others. Call it once, and last. */
 void judged_change_add_estate(struct judged_change *judged);
 

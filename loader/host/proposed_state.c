@@ -3,6 +3,7 @@
 #include "common/base/addr.h"
 #include "libdfw/model/policy/policy_members.h"
 #include "common/base/json.h"
+#include "common/base/word_list.h"
 #include "loader/host/proposed_state.h"
 
 #define CLIENT_PORT 50000 /* an ephemeral port on all common systems */
@@ -23,7 +24,7 @@ const struct machine_set *proposed_machines(const struct proposed_state *state)
 
 bool proposed_revokes(const struct proposed_state *state, const char *host)
 {
-	return state->change->revoked_host && streq(state->change->revoked_host, host);
+	return state->change->revoked_host && word_listed(state->change->revoked_host, host);
 }
 
 /* ---- Vports ---------------------------------------------------------------------------------- */

@@ -242,13 +242,14 @@ static int report_health(const struct dfwd_request *request, struct arena *arena
 {
 	const struct dfwd *d = request->d;
 
-	(void)arena, (void)arguments;
+	(void)arguments;
 	*result = (struct host_health){
 		.clock_ms = event_time_us(monotonic_ns()) / 1000,
 		.free_bytes = (int64_t)file_system_free(d->instance.state_dir),
 		.generation = d->policies.store.active,
 		.unconfirmed = d->policies.store.confirm_ms != 0,
 		.has_ca = SOME_BOOLEAN(ca_is_here(d->instance.name)),
+		.standby_ca = ca_standby_key(d->instance.name, arena),
 	};
 	if (d->realised.conflicts.resolved)
 		result->conflicts = SOME_I64(conflicts_count_losses(&d->realised.conflicts));

@@ -3,6 +3,7 @@
 #include <limits.h>
 #include <unistd.h>
 
+#include "common/base/file.h"
 #include "ops/cluster/ca_holders.h"
 #include "ops/policy/preflight.h"
 #include "ops/rpc/instance.h"
@@ -13,6 +14,48 @@ bool ca_is_here(const char *instance)
 
 	return access(state_path(instance, "ca/ca.key", path), F_OK) == 0 ||
 	       access(state_path(instance, AUTOMATIC_MARK, path), F_OK) == 0;
+}
+
+const char *ca_standby_key(const char *instance, struct arena *arena)
+{
+	_cleanup_free_ char *key = nullptr;
+	char path[PATH_MAX];
+	size_t bytes;
+
+	state_path(instance, STANDBY_CA_FOLDER "/" STANDBY_CA_KEY, path);
+	if (file_read(path, 128, &key, &bytes) < 0)
+		return nullptr;
+	return arena_printf(arena, "%.*s", (int)strspn(key, "0123456789abcdef"), key);
+}
+
+static const struct member_status *member_named(const struct member_status_list *hosts,
+						const char *name)
+{
+	list_for_each (host, hosts)
+		if (member_belongs(host) && streq(host->host, name))
+			return host;
+	return nullptr;
+}
+
+struct ca_copy_list ca_copies_find(const char *instance, struct arena *arena,
+				   const struct member_status_list *hosts)
+{
+	const struct dfw_context all = {.instance = instance};
+	struct host_health_answers answers = {};
+	struct ca_copy_list copies = {};
+
+	operation_gather(host_health, &all, arena, nullptr, &answers);
+	failure_forget();
+	list_for_each (answer, &answers) {
+		const struct member_status *host = member_named(hosts, answer->origin.host);
+		const struct host_health *health = answer->result;
+
+		if (!host || !host->certificate)
+			continue;
+		if (health->has_ca.value || streq(health->standby_ca, host->certificate->issuer))
+			*list_push(arena, &copies) = (struct ca_copy){host, !health->has_ca.value};
+	}
+	return copies;
 }
 
 struct ca_holders ca_holders_find(const char *instance)

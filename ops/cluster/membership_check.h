@@ -11,8 +11,8 @@
 #define MEMBERSHIP_CHANGE_FIELDS(F)                                                            \
 	F(boolean, founds, OPERATOR, "true: this host founds a cluster")                       \
 	F(boolean, leaves, OPERATOR, "true: this host leaves its cluster")                     \
-	F(string, revoked, OPERATOR, "name of another host that is revoked")                   \
-	F(boolean, forgets, OPERATOR, "true: that host is forgotten, too", .omit_empty = true) \
+	F(string, revoked, OPERATOR, "the other hosts that are revoked, separated by spaces")  \
+	F(boolean, forgets, OPERATOR, "true: they are forgotten, too", .omit_empty = true)     \
 	F(force, force, OPERATOR, FORCE_HELP, .omit_empty = true)                              \
 	F(string, readdressed, OPERATOR, "name of this host, if its address changes")          \
 	F(ip_address, address, OPERATOR, "its new address")                                    \

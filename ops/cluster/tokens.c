@@ -364,6 +364,7 @@ static int make_token(struct arena *arena, const struct token_add_arguments *arg
 		.tiers = arguments->tiers,
 		.networks = arguments->networks,
 		.expires = time(NULL) + seconds,
+		.is_brief = (int64_t)seconds <= TOKEN_WARNING_S,
 	};
 	return choose_login(arena, arguments, token, secret);
 }

@@ -16,6 +16,8 @@
 	F(u32, generation, VIEWER, "its active generation")                                    \
 	F(boolean, unconfirmed, VIEWER, "that generation is awaiting confirmation")            \
 	F(optional_boolean, has_ca, VIEWER, "it has the cluster's CA", .omit_empty = true)     \
+	F(optional_string, standby_ca, VIEWER, "the public key of its standby copy of the CA", \
+	  .omit_empty = true)                                                                  \
 	F(optional_i64, conflicts, VIEWER, "number of address conflicts, once they are known", \
 	  .omit_empty = true)
 RECORD_DECLARE(host_health, HOST_HEALTH_FIELDS);

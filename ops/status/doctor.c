@@ -3,6 +3,7 @@
 #include "ops/rpc/instance.h"
 #include "ops/status/problems.h"
 #include "ops/status/selinux.h"
+#include "ops/status/sites.h"
 
 /* Marks the result as incomplete if `r` is an error. Unreachable daemons and hosts are skipped,
  * since they are already listed as problems. */
@@ -32,6 +33,12 @@ static void check_uplinks(const struct dfw_context *context, struct findings at)
 		at.host = uplink->host;
 		judge_uplink(at, uplink);
 	}
+}
+
+static bool reaches_cluster(const struct found_problem_list *problems, const char *name)
+{
+	return name && !problems_have(problems, PROBLEM_DFWSYNCD_DOWN, name) &&
+	       !problems_have(problems, PROBLEM_NOT_JOINED, name);
 }
 
 int doctor_check(const struct dfw_context *context, struct arena *arena,
@@ -71,6 +78,8 @@ int doctor_check(const struct dfw_context *context, struct arena *arena,
 		if (!arguments->no_drift)
 			check_drift(&answering, here);
 		check_uplinks(&answering, here);
+		if (r == 0 && !answering.local && reaches_cluster(result, name))
+			sites_judge(here, context->instance);
 	}
 	if (!arguments->quick)
 		judge_selinux(here);

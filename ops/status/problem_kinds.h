@@ -299,6 +299,20 @@
 	  "Two copies of the cluster's CA are in use.", \
 	  "run `dfwctl cluster renew` on one host that has the CA, and remove the folder ca/ on " \
 	  "the other") \
+	X(SECOND_CA, "second-ca", false, \
+	  "Several hosts have the cluster's CA. Only `doctor` tests this.", \
+	  "remove the folder ca/ on all but one; `dfwctl restore --ca --standby` keeps a copy " \
+	  "that is not in use") \
+	X(SITE_AT_RISK, "site-at-risk", false, \
+	  "The cluster is not prepared to lose a site. Only `doctor` tests this.", \
+	  "give each host a `dfwctl cluster site`, and each site an operator host; run `dfwctl " \
+	  "restore --ca --standby` with a new backup of the CA's host at another site") \
+	X(BACKUP_OLD, "backup-old", false, \
+	  "The CA's host, or a host outside a cluster, has no backup of the last 7 days.", \
+	  "run `dfwctl backup`, or `systemctl enable --now dfw-backup@default.timer`") \
+	X(TOKEN_EXPIRES, "token-expires", false, \
+	  "A token ends within 14 days, and its user has no later one.", \
+	  "`dfwctl token list` names them; add a new one, or revoke the old one") \
 	X(ETCD, "etcd-down", true, \
 	  "etcd is out of service, so the policy cannot change.", \
 	  "remove the cause that is named, see dfw-etcd(7); the hosts' firewalls admit " \

@@ -8,9 +8,11 @@
 #include <sys/stat.h>
 
 #include "common/base/clock.h"
+#include "common/base/file.h"
 #include "common/base/hash_table.h"
 #include "libdfw/control/request.h"
 #include "libdfw/model/policy/bundle.h"
+#include "libdfw/store/tokens.h"
 #include "ops/cluster/ca_holders.h"
 #include "ops/cluster/cluster_contact.h"
 #include "ops/rpc/instance.h"
@@ -99,7 +101,8 @@ static struct findings on_host(struct findings at, const char *host)
 
 struct string_list secrets_readable(const char *instance, struct arena *arena)
 {
-	static const char *const secrets[] = {"cluster/host.key", "ca/ca.key"};
+	static const char *const secrets[] = {"cluster/host.key", "ca/ca.key",
+					      STANDBY_CA_FOLDER "/ca.key"};
 	struct string_list list = {};
 	char path[PATH_MAX];
 	struct stat file;
@@ -141,6 +144,31 @@ static void judge_api_certificate(struct findings at, int64_t expires)
 	else if (expires && expires < now + API_EXPIRES_SOON_S)
 		add_problem(at, PROBLEM_API_EXPIRES, "the certificate of its API expires at %s",
 			    time_text(expires, text));
+}
+
+/* The other hosts of a cluster have all that matters, except its CA. A lone host is judged once it
+ * has had a backup. */
+static void judge_backup(struct findings at, const struct dfwd_status *dfwd)
+{
+	constexpr int64_t OLD_S = 7 * DAY_S;
+	_cleanup_free_ char *text = nullptr;
+	char state[PATH_MAX], path[PATH_MAX], when[32];
+	bool has_ca;
+	size_t bytes;
+	int r;
+
+	if (!dfwd->ready)
+		return;
+	state_path(dfwd->instance, nullptr, state);
+	has_ca = directory_has(state, "ca/ca.key") && !directory_has(state, AUTOMATIC_MARK);
+	if (!has_ca && in_cluster(dfwd->instance))
+		return;
+	r = file_read(path_in(state, LAST_BACKUP_FILE, path), sizeof(when), &text, &bytes);
+	if (r == 0 && atoll(text) < time(nullptr) - OLD_S)
+		add_problem(at, PROBLEM_BACKUP_OLD, "its last backup is of %s",
+			    time_text(atoll(text), when));
+	else if (r == -ENOENT && has_ca && dfwd->uptime_ms / 1000 > OLD_S)
+		add_problem(at, PROBLEM_BACKUP_OLD, "it has the CA, and knows of no backup");
 }
 
 static void judge_lost_records(struct findings at, const struct lost_records *lost)
@@ -355,6 +383,7 @@ void judge_devices(struct findings at, const struct host_status *status)
 		if (feed->error)
 			add_problem(about(at, feed->name), PROBLEM_FEED_STALE, "%s", feed->error);
 	judge_api_certificate(at, status->api_certificate_expires);
+	judge_backup(at, dfwd);
 }
 
 /* Reports a full disk, and each message in `secrets` about a key file that other users can read. */
@@ -844,6 +873,41 @@ static void judge_machines(struct findings at, const struct string_map *conflict
 		add_problem(at, PROBLEM_MACHINE_CONFLICT, "machine %s: %s", one->key, one->value);
 }
 
+static bool has_successor(const struct stored_token_map *tokens, const struct stored_token *token)
+{
+	list_for_each (entry, tokens)
+		if (streq(entry->value.name, token->name) && entry->value.expires > token->expires)
+			return true;
+	return false;
+}
+
+/* Viewers read this too, so it names no user. */
+static void judge_tokens(struct findings at, const char *instance, bool is_member)
+{
+	const int64_t now = time(nullptr);
+	int64_t first = now + TOKEN_WARNING_S;
+	struct stored_token_map tokens;
+	char text[32];
+	size_t nr = 0;
+
+	if (saved_tokens_of(instance, nullptr, at.arena, &tokens) < 0)
+		return;
+	list_for_each (entry, &tokens) {
+		const struct stored_token *token = &entry->value;
+		const bool ends_soon =
+			token->expires > now && token->expires < now + TOKEN_WARNING_S;
+
+		if (!ends_soon || token->is_brief || token->of_cluster != is_member ||
+		    has_successor(&tokens, token))
+			continue;
+		first = MIN(first, token->expires);
+		nr++;
+	}
+	if (nr)
+		add_problem(at, PROBLEM_TOKEN_EXPIRES, "tokens end soon, the first at %s: %zu",
+			    time_text(first, text), nr);
+}
+
 struct found_problem_list problems_find(const char *instance, struct arena *arena,
 					struct host_status *status,
 					const struct vport_drift_list *drifted,
@@ -861,6 +925,8 @@ struct found_problem_list problems_find(const char *instance, struct arena *aren
 	judge_devices(here, status);
 	if (scope != PROBLEMS_OF_HOST || !name)
 		judge_machines(on_host(here, NULL), &status->dfwd.machine_conflicts);
+	if ((scope != PROBLEMS_OF_HOST || !name) && status->dfwd.ready)
+		judge_tokens(on_host(here, NULL), instance, name != NULL);
 	judge_drift(here, drifted);
 	judge_disk(here, status->dfwd.free_bytes, &secrets);
 	daemon_hurry_ms = STATUS_TIMEOUT_MS;

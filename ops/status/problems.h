@@ -30,6 +30,9 @@ void judge_uplink(struct findings at, const struct uplink_status *uplink);
  * is ignored unless a running dfw-api has locked it. */
 #define API_EXPIRY_FILE "api-certificate-expires"
 
+/* This file in the state directory has the time of the last backup, in seconds since 1970. */
+#define LAST_BACKUP_FILE "last-backup"
+
 struct running_api {
 	int64_t expires; /* the end of its certificate, in seconds since 1970 */
 	long pid;
