@@ -84,7 +84,7 @@ page how-to/libvirt "OpenNebula and CloudStack"
 
 # These pages need a cluster or a fresh machine.
 for script in follow/bed_proxmox_tutorial steering/bed_suricata packaging/{readme,repo} \
-    cluster/recipes analyses/{segment,second_day} inventory/{inventory,leave_vmware}; do
+    cluster/{recipes,sites} analyses/{segment,second_day} inventory/{inventory,leave_vmware}; do
     bash "$HERE/$script.sh" || ((++FAILED))
 done
 for platform in libvirt proxmox; do

@@ -6,7 +6,9 @@
  * A cluster of hosts, each with the real dfwd and dfwsyncd on a simulated kernel. A VM with a
  * connection runs on one host.
  */
+#ifndef HOSTS
 #define HOSTS 3
+#endif
 #include "selftests/support/dfwd_host.h"
 
 #define SYNC_DB "/var/lib/dfw/t/sync/sync.db"
