@@ -57,16 +57,16 @@ COMMAND_RESULT_DECLARE(new_address, NEW_ADDRESS_FIELDS);
 #define SITE_SETTING_FIELDS(F) F(string, site, OPERATOR, "this host's site")
 COMMAND_RESULT_DECLARE(site_setting, SITE_SETTING_FIELDS);
 
-#define RECOVERY_PLAN_FIELDS(F)                                                                  \
-	F(string_list, hosts, OPERATOR, "the lost hosts")                                        \
-	F(boolean, takes_ca, OPERATOR, "this host gets the CA")                                  \
-	F(boolean, promotes, OPERATOR, "it becomes an operator host")                            \
-	F(boolean, takes_over, OPERATOR, "it becomes the writer")                                \
-	F(optional_string, kept, OPERATOR, "why they are only revoked; null: also forgotten")    \
-	F(u64, vports, OPERATOR, "vports of hosts that are down; their VMs have not moved")      \
-	F(string_list, tokens, OPERATOR, "the users whose tokens end")                           \
-	F(string_list, feeds, OPERATOR, "the lists, as GROUP@FEED, that nobody updates then")    \
-	F(string_list, uncopied, OPERATOR, "the running hosts whose audit log would be lost")    \
+#define RECOVERY_PLAN_FIELDS(F)                                                               \
+	F(string_list, hosts, OPERATOR, "the lost hosts")                                     \
+	F(boolean, takes_ca, OPERATOR, "this host gets the CA")                               \
+	F(boolean, promotes, OPERATOR, "it becomes an operator host")                         \
+	F(boolean, takes_over, OPERATOR, "it becomes the writer")                             \
+	F(optional_string, kept, OPERATOR, "why they are only revoked; null: also forgotten") \
+	F(u64, vports, OPERATOR, "vports of hosts that are down; their VMs have not moved")   \
+	F(string_list, tokens, OPERATOR, "the users whose tokens end")                        \
+	F(string_list, feeds, OPERATOR, "the lists, as GROUP@FEED, that nobody updates then") \
+	F(string_list, uncopied, OPERATOR, "the running hosts whose audit log would be lost") \
 	F(boolean, done, OPERATOR, "false: nothing was changed")
 COMMAND_RESULT_DECLARE(recovery_plan, RECOVERY_PLAN_FIELDS);
 

@@ -79,9 +79,9 @@ RECORD_DECLARE(audit_place, AUDIT_PLACE_FIELDS);
 
 #define AUDIT_PAGE_BYTES 31000 /* so that a page fits into one request to another host */
 
-#define AUDIT_PAGE_FIELDS(F)                                                 \
+#define AUDIT_PAGE_FIELDS(F)                                                \
 	F(audit_entry_list, entries, OPERATOR, "changes, the oldest first") \
-	F(i64, end, OPERATOR, "the position behind them")                    \
+	F(i64, end, OPERATOR, "the position behind them")                   \
 	F(boolean, more, OPERATOR, "true: further ones follow")
 RECORD_DECLARE(audit_page, AUDIT_PAGE_FIELDS);
 

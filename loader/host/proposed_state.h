@@ -48,7 +48,7 @@ struct proposed_change {
 	bool founds_cluster;
 	bool leaves_cluster;
 	const char *revoked_host; /* or several, separated by spaces */
-	bool forgets_host;	  /* its vports go; otherwise they stay, and count only for denials */
+	bool forgets_host;	  /* its vports go; else they stay, and count only for denials */
 	const struct cluster_endpoint *moved; /* a cluster member's new address and port */
 };
 
