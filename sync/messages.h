@@ -422,7 +422,7 @@ struct host_info {
 	uint8_t takes_large_objects; /* beyond OBJECT_MAX_0_9 */
 	/* While its datapath hangs: the first generation that is newer than the hang. Else 0. */
 	uint32_t misses_from;
-	char site[WIRE_TEXT_LEN];    /* "": none; only in the registry */
+	char site[WIRE_TEXT_LEN]; /* "": none; only in the registry */
 };
 
 int host_info_encode(const struct host_info *info, uint8_t value[ENTRY_VALUE_MAX], uint16_t *nr);

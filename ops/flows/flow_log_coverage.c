@@ -2,10 +2,9 @@
 /* Finds the periods and hosts that are missing from the result of a flow log query, and writes a
  * message for each. */
 #include "libdfw/model/policy/bundle.h"
-#include "ops/cluster/cluster_log_records.h"
+#include "ops/cluster/removed_hosts.h"
 #include "common/base/duration.h"
 #include "ops/flows/flow_log.h"
-#include "common/base/hash_table.h"
 
 static const char *format_time(struct arena *arena, int64_t seconds)
 {
@@ -102,24 +101,18 @@ void describe_removed_hosts(const char *instance, struct arena *arena,
 					 .reply = arena_take_json(arena, json_object())};
 	const struct log_list_arguments query = {.kind = "host"};
 	struct listed_decision_list entries;
-	struct hash_table seen = {};
+	struct removed_host_list removed;
 
 	/* Ignore a failure: if dfwsyncd is down, the result already reports all other hosts as
 	 * missing. */
 	if (operation_invoke(cluster_log_list, &here, arena, &query, &entries) < 0)
 		return;
-	list_for_each (entry, &entries) {
-		const json_t *host = entry->content;
-		const char *id = string_or(entry->key, "");
-
-		if (!host || streq(json_text(host, "state"), "admitted") ||
-		    hash_table_find_name(&seen, id))
-			continue;
-		hash_table_add_name(arena, &seen, id, entry);
-		gap.until = time_parse_us(entry->at) / 1000000;
+	removed = removed_hosts_in(arena, &entries);
+	list_for_each (host, &removed) {
+		gap.until = time_parse_us(host->at) / 1000000;
 		if (gap.until < gap.since)
 			continue;
-		add_host(arena, coverage, arena_strdup(arena, json_text_or(host, "name", "?")), 0);
+		add_host(arena, coverage, host->name, 0);
 		add_gap(arena, coverage, gap,
 			arena_printf(arena,
 				     "its flows are missing: it was removed from the cluster at %s",

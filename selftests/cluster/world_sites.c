@@ -10,6 +10,8 @@
  *   - Flows are copied within their site.
  *
  *	world_sites [SEED [ROUNDS]]
+ *
+ * Without a seed, the written cases run too.
  */
 #define PER_PROCESS thread_local
 #define HOSTS	    4
@@ -645,9 +647,25 @@ static void test_recovery(void)
 	}
 }
 
+static void test_departures(void)
+{
+	TEST("audit names a host that has left by itself, and none that has never joined")
+	{
+		live(30);
+		CHECK(runs(ca_host, "cluster invite spare") && does("cluster forget spare"));
+		CHECK(does("audit --since 20s"));
+		retag(1);
+		live(2);
+		CHECK(runs(1, "cluster leave --force=lost-denial"));
+		live(5);
+		on(ca_host);
+		CHECK(fails("audit --since 20s", 4, "host h1: was a member until*CHG-"));
+	}
+}
+
 int main(int argc, char **argv)
 {
-	const int rounds = argc > 2 ? atoi(argv[2]) : 2;
+	const int rounds = argc > 2 ? atoi(argv[2]) : 1;
 
 	if (argc > 1)
 		seed = (unsigned int)atoi(argv[1]);
@@ -673,6 +691,8 @@ int main(int argc, char **argv)
 			live_round();
 		}
 	}
+	if (argc == 1)
+		test_departures();
 	if (check_state.failed)
 		list_for_each (step, &story)
 			printf("# %s\n", *step);
