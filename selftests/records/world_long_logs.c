@@ -67,11 +67,12 @@ static bool grows_log(int from, int to)
 	on(1);
 	has_grown = host_sql(
 		FLOWS_DB,
-		"WITH RECURSIVE n(i) AS (SELECT %d UNION ALL SELECT i + 1 FROM n WHERE i + 1 < %d)"
+		"WITH RECURSIVE n(i) AS (SELECT %d UNION ALL SELECT i + 1 FROM n WHERE i + 1 < %d),"
+		" one AS MATERIALIZED (SELECT * FROM sums"
+		" WHERE span = 86400 AND port = 7000 AND address = '10.77.0.9')"
 		" INSERT INTO sums SELECT span, start, vport, side, class, proto, port, peer,"
 		" printf('11.%%d.%%d.%%d', i >> 16, i >> 8 & 255, i & 255), name, network, rule,"
-		" verdict, first, last, flows, bytes, sample FROM n, sums"
-		" WHERE span = 86400 AND port = 7000 AND address = '10.77.0.9'",
+		" verdict, first, last, flows, bytes, sample FROM n, one",
 		from, to);
 	on(0);
 	return has_grown;
