@@ -162,6 +162,14 @@ static uint32_t find_duplicate(const struct sync *sync, const struct entry *owne
 	return 0;
 }
 
+/* The entries of a revoked host stay until it is purged, long after its VMs have moved. */
+static bool is_revoked(const struct sync *sync, const struct entry *entry)
+{
+	const struct sync_env *env = sync->env;
+
+	return env->host_revoked && env->host_revoked(env->data, entry->origin->host);
+}
+
 int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *found)
 {
 	const struct entry *owner = registry_owner(&sync->registry, id);
@@ -180,7 +188,7 @@ int sync_vport_find(const struct sync *sync, struct uuid id, struct sync_vport *
 					      !vm_surely_runs(sync, owner)};
 	for (const struct entry *entry = registry_bucket(&sync->registry, id); entry;
 	     entry = entry->next_in_bucket)
-		found->contested |= is_competitor_entry(entry, owner);
+		found->contested |= is_competitor_entry(entry, owner) && !is_revoked(sync, entry);
 	/* We have handed the vport over, and the new owner's entry has not arrived yet. */
 	if (owner->origin == sync->registry.own && vport && vport->withdraw_ms) {
 		found->host = epoch_host(vport->fence);

@@ -269,8 +269,12 @@ static bool is_settled(void)
 			return false;
 	EACH_HOST (h) {
 		on(h);
-		if (!host->off && dfwctl("status") != 0)
+		if (host->off)
+			continue;
+		if (dfwctl("-j status") != 0)
 			return because("the status of h%d fails", h);
+		if (strstr(printed, "\"local\": true"))
+			return because("only h%d knows of a quarantine", h);
 	}
 	return true;
 }
@@ -331,16 +335,17 @@ static void retag(int vm)
 		ticket);
 }
 
-static void quarantine(int vm)
+/* What a plain host decides about a VM that has migrated to it stays local (Q3). */
+static void quarantine(int vm, int h)
 {
 	const char *ticket = text("INC-%03d", nr_tickets++);
 
 	vms[vm].is_connected = false;
 	vms[vm].is_quarantined = !vms[vm].is_quarantined;
 	if (vms[vm].is_quarantined)
-		changes(vms[vm].host, text("quarantine vm%d --comment %s", vm, ticket), ticket);
+		changes(h, text("quarantine vm%d --comment %s", vm, ticket), ticket);
 	else
-		changes(vms[vm].host, text("unquarantine vm%d", vm), "quarantine");
+		changes(h, text("unquarantine vm%d", vm), "quarantine");
 }
 
 static void block(int h)
@@ -369,7 +374,7 @@ static void make_change(int h)
 	if (kind == 0)
 		retag(h);
 	else if (kind == 1)
-		quarantine(h);
+		quarantine(h, operator_at(h));
 	else if (kind == 2 && nr_blocks < CHANGES_MAX - 1)
 		block(operator_at(h));
 	else if (nr_denials < CHANGES_MAX - 1)
@@ -452,6 +457,9 @@ static void lose(int first, int last)
 		ca_host = operator_across(ca_host);
 	on(ca_host);
 	CHECK(shows(text("cluster recover %s --yes", name), "revoke and forget*has recovered"));
+	live(2);
+	if (!vms[last].is_quarantined)
+		quarantine(last, vms[last].host);
 	CHECK(within(SETTLES_S, is_settled));
 	check_audit_log(first);
 	deny(ca_host);
