@@ -602,8 +602,8 @@ static void test_recovery(void)
 	TEST("changes reach the other site's audit log after a partition and a reboot")
 	{
 		set_wan(true);
-		retag(1);
-		retag(1);
+		for (int i = 0; i < 4; i++)
+			retag(i % 2);
 		reboot(1);
 		end_faults();
 	}
