@@ -189,22 +189,41 @@ static void write_journal(const struct target *target, const struct exported_flo
 			packet->mac, packet->dst_mac, (unsigned int)packet->ethertype.value);
 }
 
+static void write_scan(const struct target *target, const struct event_record *event, FILE *out)
+{
+	const char *vport = string_or(event->head.vport, "");
+
+	if (target->is_remote)
+		fprintf(out, "<%d>1 %s %s dfw - scan - ", LOG_LOCAL0 | LOG_ALERT,
+			string_or(event->head.time, "-"), target->host);
+	else
+		fprintf(out,
+			"SYSLOG_IDENTIFIER=dfw\nPRIORITY=%d\nDFW_EVENT=scan\nDFW_VPORT=%"
+			"s\nMESSAGE=",
+			LOG_ALERT, vport);
+	fprintf(out, "EVENT=scan IN=%s%s", vport, target->is_remote ? "" : "\n");
+}
+
 /* ---- Sending --------------------------------------------------------------------------------- */
 
 static void log_lines_take(void *data, const struct event_record *event)
 {
+	const bool is_scan = event->head.kind == EVENT_KIND_SCAN;
 	struct target *target = data;
 	struct exported_flow flow;
 	char line[LINE_LEN];
 	FILE *out;
 	long bytes;
 
-	if (!exported_flow_read(event, &flow) || !flow.is_packet)
+	if (!is_scan && (!exported_flow_read(event, &flow) || !flow.is_packet))
 		return;
 	out = fmemopen(line, sizeof(line), "w");
 	if (!out)
 		return;
-	target->write(target, &flow, out);
+	if (is_scan)
+		write_scan(target, event, out);
+	else
+		target->write(target, &flow, out);
 	bytes = ftell(out);
 	fclose(out);
 	if (target->is_remote)

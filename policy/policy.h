@@ -224,6 +224,14 @@ const char *group_name(const struct group *group);
 #define POLICY_MANAGEMENT "dfw-management"
 #define POLICY_BLOCKED	  "dfw-blocked"
 #define POLICY_FIRST_TIER "dfw"
+/* The value of POLICY_QUARANTINE begins with one of these if an operator has begun it. */
+#define QUARANTINE_USUAL  "yes"
+#define QUARANTINE_STRICT "strict"
+/* dfwd gives this tag, with one of those values, to its copies of other hosts' quarantined vports.
+ * Its own vports then drop their traffic, too. */
+#define POLICY_HELD "dfw-held"
+/* A policy may define this tier. Its rules are exceptions of all but strict quarantines. */
+#define POLICY_FORENSICS "dfw-forensics"
 /* dfwd gives this tag to a vport that protects the host itself. The value says whether the host is
  * in a cluster. The built-in tier keeps the cluster's ports open for such a vport. */
 #define POLICY_HOST	   "dfw-host"
@@ -231,6 +239,8 @@ const char *group_name(const struct group *group);
 #define POLICY_HOST_ALONE  "alone"
 /* A policy may define this group. Only an operator assigns the names, tags and addresses in it. */
 #define POLICY_RESERVED "dfw-reserved"
+/* A policy may define this group. Its VMs scan on purpose, and raise no warning. */
+#define POLICY_SCANNERS "dfw-scanners"
 /* A policy that uses this group without defining it gets the built-in one: the public addresses
  * that no vport has. That group takes no members at run time. */
 #define POLICY_INTERNET "internet"

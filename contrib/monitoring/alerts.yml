@@ -43,12 +43,18 @@ groups:
           summary: dfw on {{ $labels.instance }} reports {{ $labels.problem }}
           description: Run `dfwctl doctor` there. It names the host and the remedy.
       - alert: DfwWarning
-        expr: dfw_problems{severity="warning", problem!~"unguarded|maintenance"} > 0
+        expr: dfw_problems{severity="warning", problem!~"unguarded|maintenance|scanner"} > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: dfw on {{ $labels.instance }} reports {{ $labels.problem }}
           description: Run `dfwctl doctor` there. It names the host and the remedy.
+      - alert: DfwScanner
+        expr: dfw_problems{problem="scanner"} > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A VM on {{ $labels.instance }} scans other VMs
+          description: Run `dfwctl status`, which names it, and then `dfwctl flow spread`.
       - alert: DfwVportOpen
         expr: dfw_vport_open == 1
         for: 30s

@@ -7,6 +7,7 @@
 #include "ctl/cli/command.h"
 #include "ctl/cli/value.h"
 #include "common/base/util.h"
+#include "libdfw/model/vports/vm_selector.h"
 
 #define OPTIONS(list) .options = (list), .nr_options = ARRAY_SIZE(list)
 
@@ -89,6 +90,14 @@ static const struct option_spec host_options[] = {HOST_OPTION};
 	{.name = "FILE", .help = text, .check = check_file, .completion = COMPLETE_FILE}
 #define VPORT_ARGUMENT(described) \
 	{.name = "NAME", .help = described, .check = check_vport, .completion = COMPLETE_VPORT}
+
+#define SELECTOR_ARGUMENT(...)         \
+	{.name = "SELECTOR",           \
+	 .help = SELECTOR_HELP,        \
+	 .check = check_selector,      \
+	 .completion = COMPLETE_VPORT, \
+	 .repeats = true,              \
+	 __VA_ARGS__}
 
 #define NIC_OPTION \
 	{.name = "--nic", .help = "only the vport NAME, even if its VM has that name, too"}

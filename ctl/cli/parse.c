@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Parses argv into a struct invocation, according to the command table. */
 #include "ctl/cli/command.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "policy/language/words.h"
 #include "common/base/util.h"
 #include "ctl/cli/value.h"
@@ -370,6 +371,25 @@ static enum exit_status incomplete_command_error(const char *group)
 	return EXIT_INPUT;
 }
 
+/* Several selectors mean the VMs of any, so a blank for a comma would select far too many. */
+static enum exit_status check_commas(const struct invocation *call)
+{
+	const struct command *command = call->command;
+
+	if (command->argument.check != check_selector && command->more.check != check_selector)
+		return EXIT_DONE;
+	for (size_t i = 1; i < call->nr_arguments; i++) {
+		const char *first = call->arguments[i - 1], *second = call->arguments[i];
+
+		if (vm_selectors_lack_comma(first, second))
+			return input_error(
+				"%s: is a comma missing? Write %s,%s for the VMs that have "
+				"both, or %s '*,%s' for those that have either",
+				command->name, first, second, first, second);
+	}
+	return EXIT_DONE;
+}
+
 static enum exit_status check_complete(const struct invocation *call)
 {
 	const struct command *command = call->command;
@@ -391,7 +411,7 @@ static enum exit_status check_complete(const struct invocation *call)
 			return input_error("%s: %s %s is missing: %s", command->name, spec->name,
 					   spec->argument, spec->help);
 	}
-	return EXIT_DONE;
+	return check_commas(call);
 }
 
 static bool want_color(const struct invocation *call)

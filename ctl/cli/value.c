@@ -6,6 +6,7 @@
 
 #include "libdfw/model/vports/vm.h"
 #include "common/base/addr.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "libdfw/model/vports/vport.h"
 #include "libdfw/model/reasons.h"
 #include "libdfw/model/vports/vlans.h"
@@ -199,6 +200,13 @@ const char *check_vm_or_nic(const char *value)
 	if (vm_id_valid(value) || vm_name_valid(value))
 		return NULL;
 	return check_vport(value);
+}
+
+const char *check_selector(const char *value)
+{
+	if (vm_selector_is_name(value))
+		return check_vm_or_nic(value);
+	return vm_selector_fault(value);
 }
 
 const char *check_mode(const char *value)

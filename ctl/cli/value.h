@@ -33,6 +33,7 @@ const char *check_learning(const char *value);
 const char *check_vm(const char *value);    /* "" clears the setting */
 const char *check_vm_id(const char *value); /* likewise */
 const char *check_vm_or_nic(const char *value);
+const char *check_selector(const char *value); /* see vm_selector.h */
 const char *check_type(const char *value);
 const char *check_network(const char *value);
 const char *check_network_name(const char *value);

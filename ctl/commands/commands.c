@@ -55,19 +55,20 @@
 	X(routed_guard)   \
 	X(routed_open)
 
-#define GROUP_COMMANDS(X) \
-	X(group_list)     \
-	X(group_show)     \
-	X(group_add)      \
-	X(group_del)      \
-	X(block)          \
-	X(block_list)     \
-	X(unblock)        \
-	X(feed_add)       \
-	X(feed_list)      \
-	X(feed_update)    \
-	X(feed_del)       \
-	X(quarantine)     \
+#define GROUP_COMMANDS(X)  \
+	X(group_list)      \
+	X(group_show)      \
+	X(group_add)       \
+	X(group_del)       \
+	X(block)           \
+	X(block_list)      \
+	X(unblock)         \
+	X(feed_add)        \
+	X(feed_list)       \
+	X(feed_update)     \
+	X(feed_del)        \
+	X(quarantine)      \
+	X(quarantine_list) \
 	X(unquarantine)
 
 #define POLICY_COMMANDS(X) \
@@ -99,6 +100,7 @@
 	X(flow_list)        \
 	X(flow_find)        \
 	X(flow_history)     \
+	X(flow_spread)      \
 	X(flow_kill)        \
 	X(stats)            \
 	X(drops)            \

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "libdfw/model/vports/vport.h"
+#include "common/base/dict.h"
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/commands/doctor.h"
@@ -70,6 +71,31 @@ static void quarantine_line(struct table *table, const struct quarantined_vm *vm
 	table_line(table, "quarantined", COLOR_RED, "%s", text);
 }
 
+/* An incident has one line, however many VMs it holds. */
+static void quarantine_lines(struct table *table, const struct host_status *status)
+{
+	_cleanup_dict_ DICT_OF(size_t) incidents = {};
+	_cleanup_dict_ struct string_set held = {};
+
+	list_for_each (vm, &status->dfwd.quarantines) {
+		if (!vm->incident || vm->local)
+			continue;
+		++*dict_ensure(&incidents, vm->incident, free);
+		list_for_each (vport, &vm->vports)
+			string_set_add(&held, *vport);
+	}
+	list_for_each (vport, &status->quarantined)
+		if (!dict_has(&held, *vport))
+			table_line(table, "quarantined", COLOR_RED, "vport %s", *vport);
+	list_for_each (vm, &status->dfwd.quarantines)
+		if (!vm->incident || vm->local)
+			quarantine_line(table, vm);
+	dict_for_each (nr, &incidents)
+		table_line(table, "quarantined", COLOR_RED,
+			   "incident %s holds %zu VM%s; see `dfwctl quarantine list`", dict_key(nr),
+			   *nr, plural(*nr));
+}
+
 static void open_lines(struct table *table, const struct host_status *status)
 {
 	list_for_each (vport, &status->open) {
@@ -121,11 +147,7 @@ static void open_lines(struct table *table, const struct host_status *status)
 			"until `dfwctl vport set %s --learn`",
 			*vport, *vport);
 	}
-	list_for_each (vport, &status->quarantined) {
-		table_line(table, "quarantined", COLOR_RED, "vport %s", *vport);
-	}
-	list_for_each (vm, &status->dfwd.quarantines)
-		quarantine_line(table, vm);
+	quarantine_lines(table, status);
 }
 
 static void guard_lines(struct table *table, const struct dfwd_status *dfwd)

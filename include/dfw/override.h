@@ -26,6 +26,8 @@ enum dfw_override_kind {
 	DFW_OVERRIDE_ENDED, /* the rule is outside its time of validity */
 	/* the rule was rolled back, or the prefix has left one of its groups */
 	DFW_OVERRIDE_WITHDRAWN,
+	/* Like DFW_OVERRIDE_QUARANTINE, but nothing is exempt. */
+	DFW_OVERRIDE_STRICT,
 };
 
 /* An override for all packets has a prefix length that ends after `subject`. Any other matches the

@@ -9,7 +9,8 @@ ENUM_DEFINE(
 	[EVENT_KIND_DROP] = "drop", [EVENT_KIND_ADDRESS] = "address",
 	[EVENT_KIND_POLICY] = "policy", [EVENT_KIND_GROUP] = "group", [EVENT_KIND_VPORT] = "vport",
 	[EVENT_KIND_PINS] = "pins", [EVENT_KIND_DEVICE] = "device", [EVENT_KIND_UPLINK] = "uplink",
-	[EVENT_KIND_LOST] = "events-lost", [EVENT_KIND_UNKNOWN] = "unknown");
+	[EVENT_KIND_SCAN] = "scan", [EVENT_KIND_LOST] = "events-lost",
+	[EVENT_KIND_UNKNOWN] = "unknown");
 ENUM_DEFINE(claim_outcome, [OUTCOME_LEARNED] = "learned", [OUTCOME_MOVED] = "moved",
 	    [OUTCOME_LIMIT] = "limit", [OUTCOME_TAKEN] = "taken", [OUTCOME_IN_USE] = "in-use",
 	    [OUTCOME_UNSTEADY] = "unsteady", [OUTCOME_ENDED] = "ended");

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Writes, indexes and reads the vports in state.db. */
 #include "policy/tag_values.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "libdfw/store/vports.h"
 #include "policy/machine_tags.h"
 #include "common/base/addr.h"
@@ -417,21 +418,45 @@ void select_by_vm(struct vport_selection *selection, const char *name_or_id)
 		select_by_name(selection, name_or_id);
 }
 
-struct vm_nics store_select_nics(struct db *db, struct arena *arena,
-				 const struct vport_selection *selection)
+/* `selector` narrows the selection, unless it is NULL. */
+static struct vm_nics read_nics(struct db *db, struct arena *arena,
+				const struct vport_selection *selection,
+				const struct vm_selector *selector)
 {
 	_cleanup_cursor_ struct vport_cursor cursor = store_select_vports(db, selection);
 	struct vm_nics nics = {};
 
 	while (vport_cursor_next(&cursor)) {
-		struct vm_nic nic = vm_nic_of_spec(arena, cursor.spec);
+		const struct vport_spec *spec = cursor.spec;
+		struct vm_nic nic = vm_nic_of_spec(arena, spec);
 
+		if (selector && !vm_selector_matches(selector, &nic, spec->tags, spec->nr_tags))
+			continue;
 		if (cursor.host)
 			nic.host = arena_strdup(arena, cursor.host);
 		nic.by_pattern = cursor.by_pattern;
 		*list_push(arena, &nics) = nic;
 	}
 	return nics;
+}
+
+struct vm_nics store_select_nics(struct db *db, struct arena *arena,
+				 const struct vport_selection *selection)
+{
+	return read_nics(db, arena, selection, nullptr);
+}
+
+struct vm_nics store_nics_matching(struct db *db, struct arena *arena, const char *text,
+				   bool only_own)
+{
+	const struct vm_selector selector = vm_selector_parse(arena, text);
+	const struct string_entry *tag = selector.tags.items;
+	_cleanup_selection_ struct vport_selection selection = {.only_own = only_own, .all = !tag};
+
+	if (tag)
+		add_key(&selection.key_prefixes, KEY_TAG "%s=%.*s", tag->key,
+			literal_length(tag->value), tag->value);
+	return read_nics(db, arena, &selection, &selector);
 }
 
 struct vm_nics store_nics_named(struct db *db, struct arena *arena, const char *name)

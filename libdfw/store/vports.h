@@ -114,6 +114,9 @@ int store_get_newer_vport(struct db *db, struct arena *arena, const char *uuid, 
 /* Returns the selected vports as NICs. An error, or a NULL `db`, leaves some out. */
 struct vm_nics store_select_nics(struct db *db, struct arena *arena,
 				 const struct vport_selection *selection);
+/* Likewise for those that a selector of vm_selector.h means. */
+struct vm_nics store_nics_matching(struct db *db, struct arena *arena, const char *selector,
+				   bool only_own);
 /* Returns the candidates for vm_select(): all NICs of the VMs that have this name or id, or a vport
  * of this name. Those of this host come first. An error, or a NULL `db`, leaves some out. */
 struct vm_nics store_nics_named(struct db *db, struct arena *arena, const char *name);

@@ -3,6 +3,7 @@
 #include <time.h>
 
 #include "common/base/log.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "libdfw/store/state_db.h"
 #include "loader/change/vms.h"
 #include "loader/state/vports.h"
@@ -36,6 +37,30 @@ struct vm_nics vms_list_nics(const struct vport_editor *editor, struct arena *ar
 			*list_push(arena, &nics) = remote_vport_nic(arena, vport);
 	}
 	return nics;
+}
+
+void vms_select(const struct vport_editor *editor, const char *text, struct string_set *vm_ids)
+{
+	const struct remote_vports *remote = &editor->realised->remote;
+	const struct vports *own = editor->vports;
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_selector selector = vm_selector_parse(&arena, text);
+
+	for (size_t i = 0; i < own->nr; i++) {
+		const struct vport_spec *spec = own->list[i]->spec;
+		const struct vm_nic nic = vm_nic_of_spec(&arena, spec);
+
+		if (!nic.is_host && vm_selector_matches(&selector, &nic, spec->tags, spec->nr_tags))
+			string_set_add(vm_ids, nic.vm_id);
+	}
+	for (size_t i = 0; i < remote->nr; i++) {
+		const struct remote_vport *vport = remote->list[i];
+		const struct vm_nic nic = remote_vport_nic(&arena, vport);
+
+		if (!vport->is_host && !vports_find_uuid(own, vport->uuid) &&
+		    vm_selector_matches(&selector, &nic, vport->vport.tags, vport->vport.nr_tags))
+			string_set_add(vm_ids, nic.vm_id);
+	}
 }
 
 void vms_find_id(const struct vports *vports, struct vport_spec *spec)
@@ -80,6 +105,39 @@ static void put_quarantine(struct quarantines *quarantines, const struct quarant
 	if (!place)
 		place = list_push(&quarantines->arena, &quarantines->list);
 	record_copy(quarantine, &quarantines->arena, place, quarantine);
+}
+
+/* Gives all vports their tags in one revision. If that fails, the two functions below do what they
+ * can for each vport, and tell why not. */
+static void retag_at_once(struct vport_editor *editor, struct arena *arena,
+			  const struct quarantine_list *before)
+{
+	_cleanup_(policy_errors_free) struct policy_errors errors = {};
+	_cleanup_(spec_changes_free) struct spec_changes changes = {};
+
+	for (size_t i = 0; i < editor->vports->nr; i++) {
+		struct vport *vport = editor->vports->list[i];
+		const struct vm_nic nic = vm_nic_of_spec(arena, vport->spec);
+		const char *tag = quarantines_tag(&editor->quarantines, arena, vport->spec);
+		struct spec_change *change;
+
+		if (streq(tag, spec_quarantine_tag(vport->spec)) ||
+		    (!tag && !quarantine_find(before, &nic)))
+			continue;
+		change = list_push(arena, &changes);
+		*change = (struct spec_change){vport, spec_copy(vport->spec)};
+		if (spec_tag_quarantine(change->spec, tag) < 0)
+			return;
+	}
+	if (changes.nr < 2 || realised_lags(editor->realised))
+		return;
+	if (vports_set(editor, &changes, &errors) < 0) {
+		failure_forget();
+		return;
+	}
+	list_for_each (change, &changes)
+		log_notice("vport %s: its quarantine %s", change->vport->spec->name,
+			   spec_is_quarantined(change->vport->spec) ? "begins" : "ends");
 }
 
 static int release_uncovered(struct vport_editor *editor, struct arena *arena,
@@ -133,15 +191,22 @@ int vms_set_quarantines(struct vport_editor *editor, const struct quarantine_lis
 	if (!record_equal(quarantine_list, next, &quarantines->list)) {
 		record_copy(quarantine_list, &arena, &before, &quarantines->list);
 		quarantines_replace(quarantines, next);
+		remote_vports_hold(&editor->realised->remote);
+		retag_at_once(editor, &arena, &before);
 		released = release_uncovered(editor, &arena, &before, errors);
 		vm_derive_note_borrowers(editor, NULL);
 	}
 	failure = failure_save(&arena, released);
 	r = tag_covered(editor, &arena, errors);
+	if (released == 0)
+		failure = failure_save(&arena, r);
+	/* A failure here shows in `status`, and is tried again. It fails no command. */
+	if (dict_size(&editor->realised->remote.unresolved))
+		vports_realise_pending(editor->realised);
 	quarantines_save(quarantines, editor->instance->db);
-	if (released < 0)
+	if (released < 0 || r < 0)
 		return failure_restore(&failure);
-	return r;
+	return 0;
 }
 
 /* ---- From tags to quarantines ---------------------------------------------------------------- */
@@ -172,6 +237,8 @@ static void keep_tag(struct vport_editor *editor, const struct vport *vport)
 	known = vms_list_nics(editor, &arena, false);
 	quarantine = vms_new_quarantine(&arena, &known, &nic);
 	quarantine.reason = quarantine_tag_reason(spec_quarantine_tag(vport->spec));
+	quarantine.strict = begins_with(spec_quarantine_tag(vport->spec), QUARANTINE_STRICT);
+	quarantine.untrusted = true;
 	if (covers_open_nic(&quarantine, &known)) {
 		quarantine.nic = nic.id;
 		if (covers_open_nic(&quarantine, &known))
@@ -192,6 +259,8 @@ int vms_open(struct vport_editor *editor)
 
 	if (r < 0 && r != -ENOENT)
 		return fail_errno(r, "cannot read the quarantines");
+	editor->realised->remote.quarantines = &quarantines->list;
+	remote_vports_hold(&editor->realised->remote);
 	for (size_t i = 0; i < vports->nr; i++)
 		keep_tag(editor, vports->list[i]);
 	for (size_t i = 0; i < vports->nr; i++) {
@@ -213,10 +282,51 @@ int vms_open(struct vport_editor *editor)
 	return 0;
 }
 
+static bool covers_any_nic(const struct quarantine *quarantine, const struct vm_nics *known)
+{
+	list_for_each (nic, known)
+		if (quarantine_covers(quarantine, nic))
+			return true;
+	return false;
+}
+
+/* A copy in a rehearsal leaves nothing behind. Its host decides that it is gone. */
+static void end_gone_copies(struct vport_editor *editor)
+{
+	struct quarantines *quarantines = &editor->quarantines;
+	_cleanup_free_ char *own = own_host_name(editor->instance->name);
+	_cleanup_arena_ struct arena arena = {};
+	struct quarantine_list kept = {};
+	struct vm_nics known = {};
+	bool has_changed = false;
+
+	list_for_each (one, &quarantines->list) {
+		const bool is_own_copy = !one->ended && vm_id_is_rehearsed(one->vm_id) &&
+					 (!one->host || streq(one->host, own));
+
+		if (is_own_copy && !known.nr)
+			known = vms_list_nics(editor, &arena, false);
+		if (is_own_copy && !covers_any_nic(one, &known)) {
+			log_notice("the copy %s is gone, and so is its quarantine", one->vm_id);
+			one->ended = (uint32_t)time(NULL);
+			has_changed = true;
+		}
+		if (own || !one->ended)
+			*list_push(&arena, &kept) = *one;
+	}
+	if (!has_changed)
+		return;
+	quarantines_replace(quarantines, &kept);
+	quarantines->untold = true;
+}
+
 void vms_turn(struct vport_editor *editor)
 {
 	const struct vports *vports = editor->vports;
+	_cleanup_dict_ struct string_set unlogged = {};
 
+	if (vports->news.gone && editor->quarantines.list.nr)
+		end_gone_copies(editor);
 	slot_set_foreach (&vports->news.unsent, slot)
 		if (!(vports->slots[slot]->config.flags & DFW_VPORT_HELD))
 			keep_tag(editor, vports->slots[slot]);
@@ -225,7 +335,8 @@ void vms_turn(struct vport_editor *editor)
 	quarantines_save(&editor->quarantines, editor->instance->db);
 	list_for_each (one, &editor->quarantines.list)
 		if (!one->ended && !one->logged)
-			heir_remember_quarantined(editor, one->vm_id);
+			string_set_add(&unlogged, one->vm_id);
+	heir_remember_quarantined(editor, &unlogged);
 }
 
 /* ---- The cluster log ------------------------------------------------------------------------- */
@@ -254,8 +365,22 @@ static bool stays_unlogged(const struct vport_editor *editor, struct quarantine 
 		return time(NULL) - quarantine->ended < END_KEPT_S;
 	if (quarantine->logged && !covers_own_vport(editor->vports, quarantine))
 		return false;
+	/* Other hosts may submit other parts of its batch. */
+	if (quarantine->logged)
+		quarantine->batch = nullptr;
 	quarantine->logged = false;
 	return true;
+}
+
+/* `logged` is the log's form of a quarantine that this host has, too. */
+static void keep_own_changes(struct quarantine *logged, const struct quarantine *own, bool plain)
+{
+	logged->ended = own->ended;
+	/* The VM's host was quicker to submit what an operator has told both. */
+	if (!plain && logged->untrusted && !own->untrusted && !own->logged) {
+		logged->untrusted = false;
+		logged->logged = false;
+	}
 }
 
 struct quarantine_changes vms_follow_log(struct vport_editor *editor, struct arena *arena,
@@ -279,10 +404,10 @@ struct quarantine_changes vms_follow_log(struct vport_editor *editor, struct are
 	record_copy(quarantine_list, arena, &own, &editor->quarantines.list);
 	list_for_each (one, &own)
 		if (dict_has(&active, one->id))
-			dict_get(&active, one->id)->ended = one->ended;
+			keep_own_changes(dict_get(&active, one->id), one, log->plain);
 	list_for_each (one, &own)
 		if (!dict_has(&active, one->id) && !dict_has(&ended, one->id) &&
-		    stays_unlogged(editor, one, log))
+		    !dict_has(&ended, one->batch) && stays_unlogged(editor, one, log))
 			*list_push(arena, &next) = *one;
 
 	lacking.lags = vms_set_quarantines(editor, &next, &errors) < 0;
@@ -309,6 +434,9 @@ struct quarantined_vm_list vms_quarantined(const struct vport_editor *editor, st
 					    .vm_id = one->vm_id,
 					    .nic = one->nic,
 					    .reason = one->reason,
+					    .incident = one->incident,
+					    .strict = one->strict,
+					    .began = one->began,
 					    .local = has_log && !one->logged};
 
 		if (one->ended)

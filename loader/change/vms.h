@@ -11,6 +11,8 @@
 /* Lists the NICs of all VMs, those of this host first. */
 struct vm_nics vms_list_nics(const struct vport_editor *editor, struct arena *arena,
 			     bool with_revoked);
+/* Adds the ids of the VMs that have a NIC which matches the selector. */
+void vms_select(const struct vport_editor *editor, const char *selector, struct string_set *vm_ids);
 /* Gives a vport that names its VM by hand the id that all this host's NICs of that VM have. */
 void vms_find_id(const struct vports *vports, struct vport_spec *spec);
 /* Returns a new quarantine of the NIC's VM, which spares the other VMs of its name in `known`. */

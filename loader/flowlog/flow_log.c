@@ -288,6 +288,7 @@ static void begin_job(struct flow_log *log)
 	if (job->expires)
 		log->expire_ns = now + EXPIRE_NS;
 	scan_leave_batch(&log->scan);
+	scanners_leave_batch(&log->scanners, log->scan.batch);
 	job->batch = log->scan.batch;
 	next->salt = job->batch->salt;
 	log->scan.batch = TAKE_PTR(next);
@@ -457,6 +458,7 @@ void flow_log_tick(struct flow_log *log)
 		step_scan(log);
 	if (!log->scan.logs)
 		return;
+	scanners_tick(&log->scanners, log->scan.batch, log->scan.realised);
 	for (size_t i = 0; i < MAX_QUERIES; i++)
 		ready |= query_is_ready(log, log->queries[i]);
 	if (!log->job && (ready || log->scan.batch->aggregates.nr >= EARLY_AGGREGATES ||
@@ -479,6 +481,7 @@ struct flow_log_status flow_log_status(const struct flow_log *log, struct arena 
 	if (access(state_dir_path(instance, FLOW_DB_FILE ".damaged", path), F_OK) == 0)
 		status.damaged = arena_strdup(arena, path);
 	status.lost = lost_records_recent(instance->name, arena);
+	status.scanners = scanners_list(&log->scanners, arena, log->scan.realised);
 	for (int i = 0; i < NR_LOSSES && log->scan.batch; i++)
 		*list_push(arena, &status.losses) = (struct u64_entry){
 			enum_name(&type_flow_log_loss, i),
@@ -698,6 +701,7 @@ static void close_flow_log(void *part)
 	if (idle && is_enabled(log) && (log->scan.until_ns || log->is_irreplaceable))
 		begin_job(log);
 	scan_close(&log->scan);
+	dict_clear(&log->scanners.suspects);
 	if (!idle || !await_job(log))
 		return;
 	for (size_t i = 0; i < MAX_QUERIES; i++)

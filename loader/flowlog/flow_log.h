@@ -11,6 +11,7 @@
 
 #include "loader/state/listener.h"
 #include "loader/flowlog/scan.h"
+#include "loader/flowlog/scanners.h"
 
 #define MAX_QUERIES 16
 
@@ -18,6 +19,7 @@ struct control_call;
 
 struct flow_log {
 	struct scan scan; /* the caller sets scan.realised, and zeroes all other members */
+	struct scanners scanners;
 	bool scanning;
 	uint64_t scan_ns;  /* when the next scan is due; while `scanning`, when it began */
 	uint64_t write_ns; /* when the next write is due */

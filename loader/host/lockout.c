@@ -139,7 +139,8 @@ static bool is_affected(const struct check *check, const struct dfw_addr *addres
 	const bool changes_membership =
 		change->leaves_cluster || change->revoked_host || change->moved;
 
-	if (change->policy || change->config || change->machines || changes_membership)
+	if (change->policy || change->config || change->machines || changes_membership ||
+	    dict_size(change->quarantined))
 		return true;
 	if (change->group)
 		return change->action == MEMBERS_REPLACE ||

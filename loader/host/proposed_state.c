@@ -304,6 +304,12 @@ bool proposed_admits(struct proposed_state *state, enum dfw_direction direction,
 	struct evaluator evaluator = evaluator_at(&at);
 	struct evaluation result;
 
+	if (direction == DFW_OUT && client->remote && state->evaluator.policy &&
+	    dict_has(state->change->quarantined, from.name)) {
+		*denial = policy_rule_by_id(state->evaluator.policy,
+					    policy_rule_id(POLICY_FIRST_TIER, "quarantine-out"));
+		return false;
+	}
 	if (!proposed_enforces(state, at.peer))
 		return true;
 	if (!far_end->vport->name || separated || !vports_meet(&from, &to))

@@ -42,6 +42,8 @@ struct proposed_change {
 	const struct proposed_retag *retagged;
 	size_t nr_retagged;
 
+	const struct string_set *quarantined; /* vports of other hosts, by name; may be NULL */
+
 	const struct machine_set *machines; /* all machines outside, if any of them changes */
 	bool moves_are_meant; /* a denial follows its machine, and frees the former addresses */
 

@@ -46,7 +46,7 @@ static int set_override(struct realised *realised, struct dfw_override_key key, 
 	if (!wanted)
 		return map_remove(map, &key);
 	value.prefix_bits = key.prefix_bits;
-	if (key.kind == DFW_OVERRIDE_QUARANTINE) {
+	if (key.kind == DFW_OVERRIDE_QUARANTINE || key.kind == DFW_OVERRIDE_STRICT) {
 		value.rule[DFW_IN] = policy_rule_id(POLICY_FIRST_TIER, "quarantine-in");
 		value.rule[DFW_OUT] = policy_rule_id(POLICY_FIRST_TIER, "quarantine-out");
 	} else {
@@ -169,9 +169,9 @@ int overrides_clear(struct realised *realised)
 
 /* ---- Quarantines, times and blocks ----------------------------------------------------------- */
 
-bool vport_has_quarantine_rules(const struct vport *vport)
+static bool has_built_in_rule(const struct vport *vport, const char *name)
 {
-	const uint32_t id = policy_rule_id(POLICY_FIRST_TIER, "quarantine-in");
+	const uint32_t id = policy_rule_id(POLICY_FIRST_TIER, name);
 
 	for (uint32_t i = 0; vport->rules && i < vport->config.hits_count; i++)
 		if (vport->rules[i].rule == id)
@@ -179,11 +179,22 @@ bool vport_has_quarantine_rules(const struct vport *vport)
 	return false;
 }
 
+bool vport_has_quarantine_rules(const struct vport *vport)
+{
+	return has_built_in_rule(vport, "quarantine-in");
+}
+
 static int follow_quarantine(struct realised *realised, struct vport *vport)
 {
 	const bool needed = spec_is_quarantined(vport->spec) && !vport_has_quarantine_rules(vport);
+	const bool lacks_strict =
+		begins_with(spec_quarantine_tag(vport->spec), QUARANTINE_STRICT) &&
+		!has_built_in_rule(vport, "quarantine-strict-in");
 	int r = set_override(realised, subject_key(DFW_OVERRIDE_QUARANTINE, vport->slot), needed);
 
+	if (r == 0)
+		r = set_override(realised, subject_key(DFW_OVERRIDE_STRICT, vport->slot),
+				 lacks_strict);
 	if (r < 0 || !needed || !(vport->config.flags & DFW_VPORT_MONITOR))
 		return r;
 	/* A quarantine suspends monitor mode. */
@@ -445,6 +456,9 @@ int overrides_roll_back(struct realised *realised, const struct policy *policy,
 		if (!stays)
 			r = set_rule(realised, DFW_OVERRIDE_WITHDRAWN, rule, true);
 	}
+	list_for_each (rule, &policy->first->rules)
+		if (r == 0 && rule_is_built_in_as(*rule, RULE_FORENSICS))
+			r = set_rule(realised, DFW_OVERRIDE_WITHDRAWN, *rule, true);
 	if (r == 0)
 		r = follow_times(realised, target);
 	return finish_writes(realised, r);

@@ -1,8 +1,10 @@
 // SPDX-License-Identifier: GPL-2.0
-/* Serves the operations that begin and end the quarantine of a VM. */
+/* Serves the operations that begin and end the quarantines of VMs. */
 #include <time.h>
 
 #include "loader/change/vms.h"
+#include "libdfw/model/valid_names.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "loader/host/lockout.h"
 #include "loader/realise/save.h"
 #include "loader/serve/commands.h"
@@ -23,7 +25,38 @@ struct quarantine_job {
 	struct vm_selection vm;
 	LIST_OF(struct vport *) here; /* the selected vports of this host */
 	struct quarantine_list next;  /* the quarantines after the request */
+	const char *batch;	      /* for the new quarantines of a selection */
+	struct string_list awaited;   /* "+ID" or "-ID": the last change of each entry of the log */
+	const char *awaited_batch;    /* that of the last of them */
 };
+
+struct vm_selections {
+	LIST_OF(struct vm_selection);
+};
+
+/* Makes this the VM that the job deals with. */
+static void take_vm(struct quarantine_job *job, struct vm_selection vm)
+{
+	job->vm = vm;
+	job->here.nr = 0;
+	list_for_each (nic, &vm.nics)
+		if (!nic->host)
+			*list_push(job->arena, &job->here) =
+				vports_find(&job->d->vports, nic->vport);
+}
+
+/* The log spreads its entries in their order, so the last few stand for the others. */
+static void note_awaited(struct quarantine_job *job, const struct quarantine *change)
+{
+	constexpr size_t AWAITED_MAX = 16;
+
+	if (job->awaited.nr == AWAITED_MAX ||
+	    (change->batch && streq(change->batch, job->awaited_batch)))
+		job->awaited.nr--;
+	*list_push(job->arena, &job->awaited) =
+		arena_printf(job->arena, "%c%s", change->ended ? '-' : '+', change->id);
+	job->awaited_batch = change->batch;
+}
 
 static bool is_handed_over(const struct quarantine_job *job)
 {
@@ -79,9 +112,7 @@ static int select_nics(struct quarantine_job *job)
 	r = vm_select(job->arena, &job->known, name, job->arguments->nic, &job->vm);
 	if (r < 0)
 		return r;
-	list_for_each (nic, &job->vm.nics)
-		if (!nic->host)
-			*list_push(job->arena, &job->here) = vports_find(&d->vports, nic->vport);
+	take_vm(job, job->vm);
 	if (job->arguments->without_host)
 		return check_seen_reasons(job);
 	if (job->vm.nics.nr && !job->here.nr)
@@ -99,15 +130,20 @@ static int select_nics(struct quarantine_job *job)
 static int fail_as_plain_host(const struct quarantine_job *job)
 {
 	return fail(-EPERM, "%s is not on this host, so only an operator host may decide that",
-		    job->arguments->target.name);
+		    job->batch && job->vm.nics.nr ? job->vm.nics.items[0].vm
+						  : job->arguments->target.name);
 }
 
 /* Refuses a change that would lock out operators who log in to the hosts from this VM. */
 static int check_lockout(const struct quarantine_job *job, bool on)
 {
 	struct proposed_vport *vports = arena_new(job->arena, struct proposed_vport, job->here.nr);
-	struct proposed_change change = {.vports = vports};
+	_cleanup_dict_ struct string_set elsewhere = {};
+	struct proposed_change change = {.vports = vports, .quarantined = &elsewhere};
 
+	list_for_each (nic, &job->vm.nics)
+		if (on && job->batch && nic->host && !nic->quarantined)
+			string_set_add(&elsewhere, nic->vport);
 	list_for_each (vport, &job->here) {
 		struct vport_spec *spec;
 
@@ -120,7 +156,8 @@ static int check_lockout(const struct quarantine_job *job, bool on)
 		vports[change.nr_vports++] =
 			(struct proposed_vport){.old = (*vport)->spec, .spec = spec};
 	}
-	if (!change.nr_vports || is_waived(job->arguments->target.force, CHECK_LOCKOUT))
+	if ((!change.nr_vports && !dict_size(&elsewhere)) ||
+	    is_waived(job->arguments->target.force, CHECK_LOCKOUT))
 		return 0;
 	return lockout_check(&job->d->editor, &change);
 }
@@ -156,8 +193,8 @@ static void name_nics(const struct quarantine_job *job)
 	list_for_each (nic, &job->vm.nics)
 		string_list_add(job->arena, &result->vports, nic->vport);
 	list_for_each (nic, &job->known)
-		if (result->quarantined && seems_same_vm(job, first, nic) && !nic->quarantined &&
-		    !string_list_has(&result->vports, nic->vport))
+		if (!job->batch && result->quarantined && seems_same_vm(job, first, nic) &&
+		    !nic->quarantined && !string_list_has(&result->vports, nic->vport))
 			*list_push(job->arena, &result->other_nics) = nic->vport;
 }
 
@@ -166,9 +203,27 @@ static void audit_vm_name(const struct quarantine_job *job)
 {
 	json_t *logged = job->reply->call->audited.entry.arguments;
 	const char *vm = job->result->vm;
+	struct string_list names = {};
 
-	if (logged && vm && !streq(vm, job->arguments->target.name))
+	list_for_each (one, &job->result->vms)
+		*list_push(job->arena, &names) = one->vm;
+	if (logged && job->batch)
+		json_object_set_new(logged, "selected", record_encode(string_list, &names));
+	else if (logged && vm && !streq(vm, job->arguments->target.name))
 		json_object_set_new(logged, "vm", json_string(vm));
+}
+
+/* Adds the job's VM to the result. */
+static void describe_vm(const struct quarantine_job *job, bool has_changed)
+{
+	const struct vm_nic *first = job->vm.nics.items;
+
+	*list_push(job->arena, &job->result->vms) =
+		(struct selected_vm){.vm = first->vm,
+				     .vm_id = first->vm_id,
+				     .host = first->host,
+				     .quarantined = quarantine_find(&job->next, first),
+				     .changed = has_changed};
 }
 
 /* Checks the change, and makes it unless this is a dry run. */
@@ -179,6 +234,8 @@ static int commit(struct quarantine_job *job)
 	struct quarantine_list kept = {};
 	int r = check_lockout(job, job->result->quarantined);
 
+	if (!job->batch && job->arguments->without_host && job->vm.nics.nr)
+		describe_vm(job, job->result->changed);
 	name_nics(job);
 	audit_vm_name(job);
 	if (r < 0 || job->arguments->target.dry_run)
@@ -188,7 +245,98 @@ static int commit(struct quarantine_job *job)
 			*list_push(job->arena, &kept) = *one;
 	r = vms_set_quarantines(editor, &kept, &job->reply->errors);
 	editor->quarantines.untold = true;
+	if (job->result->vms.nr && job->awaited.nr)
+		job->result->awaited = strings_joined(job->arena, &job->awaited, ",");
 	job->result->unsaved = editor->quarantines.unsaved || vports_failed_to_save(editor->vports);
+	return r;
+}
+
+/* ---- Selections ------------------------------------------------------------------------------ */
+
+static struct string_list selectors_of(const struct quarantine_job *job)
+{
+	struct string_list texts = {};
+
+	*list_push(job->arena, &texts) = job->arguments->target.name;
+	list_for_each (text, &job->arguments->more)
+		*list_push(job->arena, &texts) = *text;
+	return texts;
+}
+
+/* Adds the whole VMs with these ids. */
+static void add_vms(const struct quarantine_job *job, const struct string_set *vm_ids,
+		    struct vm_selections *vms)
+{
+	_cleanup_dict_ DICT_OF(struct vm_nics) by_id = {};
+
+	list_for_each (nic, &job->known) {
+		struct vm_nics *nics;
+
+		if (!dict_has(vm_ids, nic->vm_id))
+			continue;
+		nics = dict_ensure(&by_id, nic->vm_id, free);
+		*list_push(job->arena, nics) = *nic;
+	}
+	dict_for_each (nics, &by_id)
+		*list_push(job->arena, vms) = (struct vm_selection){*nics, .is_whole = true};
+}
+
+/* Lists the VMs and single NICs that the request means, and the selectors that mean none. */
+[[nodiscard]] static int select_vms(struct quarantine_job *job, struct vm_selections *vms,
+				    struct string_list *void_selectors)
+{
+	const struct string_list texts = selectors_of(job);
+	_cleanup_dict_ struct string_set vm_ids = {};
+
+	if (job->arguments->base || job->arguments->target.if_match)
+		return fail_invalid("a base or an ETag is that of one VM, without an incident");
+	record_copy(quarantine_list, job->arena, &job->next, &job->d->editor.quarantines.list);
+	job->known = vms_list_nics(&job->d->editor, job->arena, true);
+	job->batch = quarantine_new_id(job->arena);
+	list_for_each (text, &texts) {
+		_cleanup_dict_ struct string_set found = {};
+		struct vm_selection vm = {};
+		int r = 0;
+
+		if (vm_selector_is_name(*text))
+			r = vm_select(job->arena, &job->known, *text, job->arguments->nic, &vm);
+		else if (job->arguments->nic)
+			r = fail_invalid("%s: a single NIC is meant by its name", *text);
+		else
+			vms_select(&job->d->editor, *text, &found);
+		if (r < 0)
+			return r;
+		if (!vm.nics.nr && !dict_size(&found))
+			*list_push(job->arena, void_selectors) = *text;
+		if (vm.nics.nr && !vm.is_whole)
+			*list_push(job->arena, vms) = vm;
+		else if (vm.nics.nr)
+			string_set_add(&vm_ids, vm.nics.items[0].vm_id);
+		dict_for_each_key (vm_id, &found)
+			string_set_add(&vm_ids, vm_id);
+	}
+	add_vms(job, &vm_ids, vms);
+	return 0;
+}
+
+static int by_vm_name(const void *left, const void *right)
+{
+	const struct selected_vm *a = left, *b = right;
+
+	return strcmp(a->vm, b->vm);
+}
+
+/* Commits the changes of a selection. `nics` are those of all its VMs. */
+[[nodiscard]] static int commit_selection(struct quarantine_job *job, struct vm_nics nics)
+{
+	int r;
+
+	take_vm(job, (struct vm_selection){.nics = nics});
+	list_sort(&job->result->vms, by_vm_name);
+	list_for_each (vm, &job->result->vms)
+		job->result->changed |= vm->changed;
+	r = commit(job);
+	job->result->id = job->result->vm = nullptr;
 	return r;
 }
 
@@ -210,29 +358,49 @@ static int check_space(const struct quarantine_list *list, const char *editor)
 	return 0;
 }
 
-/* Adds the quarantine, unless there is such a one. For another reason, it replaces that. */
-static int add_quarantine(struct quarantine_job *job, const struct quarantine *new)
+/* Whether a quarantine of the same VM does all that a new one would. */
+static bool does_as_much(const struct quarantine *one, const struct quarantine *new)
+{
+	const bool is_operators = !new->editor && !new->untrusted;
+
+	if (new->reason && !streq(new->reason, one->reason))
+		return false;
+	if (new->incident && !streq(new->incident, one->incident))
+		return false;
+	/* The release of an incident must not end what an operator has asked for beside it. */
+	if (is_operators && (one->editor || one->untrusted || !streq(new->incident, one->incident)))
+		return false;
+	return one->strict || !new->strict;
+}
+
+/* Adds the quarantine, unless there is such a one. It replaces one of the same incident. */
+static int add_quarantine(struct quarantine_job *job, struct quarantine *new)
 {
 	const struct vm_nic *first = job->vm.nics.items;
 	int r;
 
 	list_for_each (one, &job->next) {
 		if (!streq(one->vm_id, new->vm_id) || !quarantine_covers(one, first) ||
-		    (one->nic && !new->nic))
+		    (one->nic && !new->nic) || !does_as_much(one, new))
 			continue;
-		if (!new->reason || streq(new->reason, one->reason)) {
-			job->result->id = one->id;
-			return 0;
-		}
+		job->result->id = one->id;
+		if (!job->awaited.nr)
+			note_awaited(job, one);
+		return 0;
 	}
 	r = check_space(&job->next, new->editor);
 	if (r < 0)
 		return r;
-	list_for_each (one, &job->next)
-		if (streq(one->vm_id, new->vm_id) && !one->nic == !new->nic &&
-		    quarantine_covers(one, first))
-			one->ended = new->began;
+	list_for_each (one, &job->next) {
+		if (!streq(one->vm_id, new->vm_id) || !one->nic != !new->nic ||
+		    !streq(one->incident, new->incident) || !quarantine_covers(one, first))
+			continue;
+		one->ended = new->began;
+		new->strict |= one->strict;
+		new->reason = string_or(new->reason, one->reason);
+	}
 	*list_push(job->arena, &job->next) = *new;
+	note_awaited(job, new);
 	job->result->id = new->id;
 	job->result->changed = true;
 	return 0;
@@ -248,29 +416,22 @@ static bool is_unused_id(const struct quarantine_list *list, const char *id)
 	return id && uuid_parse(id, uuid) == 0;
 }
 
-/* `id` is the one that the VM's host has chosen, or NULL. */
-static int begin(struct quarantine_job *job, const struct quarantine_arguments *arguments,
-		 const char *id)
+/* Adds the quarantine of the job's VM. `id` is the one that the VM's host has chosen, or NULL. */
+static int begin_vm(struct quarantine_job *job, const struct quarantine_arguments *arguments,
+		    const char *id)
 {
 	const char *user = string_or(job->reply->call->request->user, "");
-	const char *name = job->arguments->target.name;
 	struct quarantine new;
-	int r = 0;
 
-	/* The VMs of a revoked host may start elsewhere. */
-	if (!job->vm.nics.nr) {
-		job->known = vms_list_nics(&job->d->editor, job->arena, true);
-		r = vm_select(job->arena, &job->known, name, job->arguments->nic, &job->vm);
-	}
-	if (r < 0)
-		return r;
-	if (!job->vm.nics.nr)
-		return fail_with(CODED(NO_VPORT, .vport = name));
 	if (!job->here.nr && job->d->editor.quarantines.plain)
 		return fail_as_plain_host(job);
 
 	new = vms_new_quarantine(job->arena, &job->known, job->vm.nics.items);
 	new.reason = arguments->reason;
+	new.incident = arguments->vm.incident;
+	new.strict = arguments->strict;
+	new.untrusted = job->d->editor.quarantines.plain;
+	new.batch = job->batch;
 	if (!job->vm.is_whole)
 		new.nic = job->vm.nics.items[0].id;
 	if (arguments->keeps_reason)
@@ -284,11 +445,59 @@ static int begin(struct quarantine_job *job, const struct quarantine_arguments *
 			new.host = NULL;
 	if (new.host && is_unused_id(&job->next, id))
 		new.id = id;
-	r = add_quarantine(job, &new);
+	job->result->quarantined = true;
+	return add_quarantine(job, &new);
+}
+
+static int begin(struct quarantine_job *job, const struct quarantine_arguments *arguments,
+		 const char *id)
+{
+	const char *name = job->arguments->target.name;
+	int r = 0;
+
+	/* The VMs of a revoked host may start elsewhere. */
+	if (!job->vm.nics.nr) {
+		job->known = vms_list_nics(&job->d->editor, job->arena, true);
+		r = vm_select(job->arena, &job->known, name, job->arguments->nic, &job->vm);
+	}
 	if (r < 0)
 		return r;
-	job->result->quarantined = true;
+	if (!job->vm.nics.nr)
+		return fail_with(CODED(NO_VPORT, .vport = name));
+	r = begin_vm(job, arguments, id);
+	if (r < 0)
+		return r;
 	return commit(job);
+}
+
+[[nodiscard]] static int begin_selection(struct quarantine_job *job,
+					 const struct quarantine_arguments *arguments)
+{
+	const char *incident = arguments->vm.incident;
+	struct string_list void_selectors = {};
+	struct vm_selections vms = {};
+	struct vm_nics nics = {};
+	int r = select_vms(job, &vms, &void_selectors);
+
+	if (r < 0)
+		return r;
+	if (incident && !vm_name_valid(incident))
+		return fail_invalid("the name of an incident has 1 to %d letters, digits and ._-:",
+				    DFW_VPORT_NAME_LEN - 1);
+	if (void_selectors.nr)
+		return fail_invalid("no VM matches %s; nothing was changed",
+				    void_selectors.items[0]);
+	list_for_each (vm, &vms) {
+		take_vm(job, *vm);
+		job->result->changed = false;
+		r = begin_vm(job, arguments, nullptr);
+		if (r < 0)
+			return r;
+		describe_vm(job, job->result->changed);
+		list_for_each (nic, &vm->nics)
+			*list_push(job->arena, &nics) = *nic;
+	}
+	return commit_selection(job, nics);
 }
 
 static int begin_quarantine(const struct dfwd_request *request, struct arena *arena,
@@ -306,6 +515,8 @@ static int begin_quarantine(const struct dfwd_request *request, struct arena *ar
 	if (named && spec_is_host(named->spec))
 		return fail_invalid("vport %s protects the host, and cannot be in quarantine",
 				    named->spec->name);
+	if (r == 0 && quarantine_request_selects(request->reply->call->request->arguments))
+		return begin_selection(&job, arguments);
 	if (r == 0)
 		r = select_nics(&job);
 	if (r < 0)
@@ -337,6 +548,7 @@ static int end_one(struct quarantine_job *job, struct quarantine *quarantine)
 		job->result->local = true;
 	}
 	quarantine->ended = (uint32_t)time(NULL);
+	note_awaited(job, quarantine);
 	job->result->vm = quarantine->vm;
 	job->result->changed = true;
 	return 0;
@@ -349,13 +561,19 @@ static void keep_for_own_vm(struct quarantine_job *job, struct quarantine former
 	list_for_each (nic, &job->known) {
 		if (!streq(nic->vm_id, former.vm_id))
 			continue;
-		former.id = quarantine_new(job->arena, nic).id;
+		former.id = quarantine_new_id(job->arena);
+		former.batch = nullptr;
 		former.by_name = false;
 		former.logged = false;
 		former.ended = 0;
 		*list_push(job->arena, &job->next) = former;
 		return;
 	}
+}
+
+static bool is_of_incident(const struct quarantine_job *job, const struct quarantine *quarantine)
+{
+	return !job->arguments->incident || streq(quarantine->incident, job->arguments->incident);
 }
 
 static int end_selected(struct quarantine_job *job, const struct vm_selection *vm)
@@ -367,7 +585,8 @@ static int end_selected(struct quarantine_job *job, const struct vm_selection *v
 		const bool is_of_vm = !one->ended && streq(one->vm_id, first->vm_id);
 		int r;
 
-		if (!quarantine_covers(one, first) && !(vm->is_whole && is_of_vm))
+		if (!is_of_incident(job, one) ||
+		    (!quarantine_covers(one, first) && !(vm->is_whole && is_of_vm)))
 			continue;
 		if (!vm->is_whole && !one->nic)
 			return fail_invalid("vport %s is in quarantine with its whole VM: run "
@@ -453,6 +672,70 @@ static int end(struct quarantine_job *job)
 	return r;
 }
 
+/* Ends the quarantines of VMs that have no vport, and so no tags, but a name that the selector
+ * means. Returns their number, or fail(). */
+[[nodiscard]] static int end_absent(struct quarantine_job *job, const char *text)
+{
+	const struct vm_selector selector = vm_selector_parse(job->arena, text);
+	_cleanup_dict_ struct string_set present = {};
+	int nr = 0;
+
+	list_for_each (nic, &job->known)
+		string_set_add(&present, nic->vm_id);
+	list_for_each (one, &job->next) {
+		struct vm_nic nic = {.vport = one->vport, .vm = one->vm, .vm_id = one->vm_id};
+		int r;
+
+		if (one->ended || !is_of_incident(job, one) || dict_has(&present, one->vm_id) ||
+		    !vm_selector_matches(&selector, &nic, nullptr, 0))
+			continue;
+		take_vm(job, (struct vm_selection){});
+		r = end_one(job, one);
+		if (r < 0)
+			return r;
+		*list_push(job->arena, &job->result->vms) =
+			(struct selected_vm){.vm = one->vm, .vm_id = one->vm_id, .changed = true};
+		nr++;
+	}
+	return nr;
+}
+
+/* The result leaves out the selected VMs that were not in quarantine. */
+[[nodiscard]] static int end_selection(struct quarantine_job *job)
+{
+	const struct string_list texts = selectors_of(job);
+	struct string_list void_selectors = {};
+	struct vm_selections vms = {};
+	struct vm_nics nics = {};
+	int r = select_vms(job, &vms, &void_selectors);
+
+	if (r < 0)
+		return r;
+	list_for_each (vm, &vms) {
+		take_vm(job, *vm);
+		job->result->changed = false;
+		r = end_selected(job, vm);
+		if (r < 0)
+			return r;
+		if (!job->result->changed)
+			continue;
+		describe_vm(job, true);
+		list_for_each (nic, &vm->nics)
+			*list_push(job->arena, &nics) = *nic;
+	}
+	list_for_each (text, &texts) {
+		r = end_absent(job, *text);
+		if (r < 0)
+			return r;
+		if (r == 0 && string_list_has(&void_selectors, *text) && !streq(*text, "*"))
+			return fail_invalid("no VM matches %s; nothing was changed", *text);
+	}
+	if (job->arguments->incident && !job->result->vms.nr)
+		return fail_invalid("incident %s holds no such VM; see `dfwctl quarantine list`",
+				    job->arguments->incident);
+	return commit_selection(job, nics);
+}
+
 static int end_quarantine(const struct dfwd_request *request, struct arena *arena,
 			  const struct vm_target *arguments, struct quarantine_result *result)
 {
@@ -467,12 +750,22 @@ static int end_quarantine(const struct dfwd_request *request, struct arena *aren
 	/* admit_follower() has checked only the vport of this name. */
 	if (request->reply->call->service == request->d->followers.service)
 		target = (struct vm_target){.target = arguments->target, .nic = true};
+	else if (quarantine_request_selects(request->reply->call->request->arguments))
+		return end_selection(&job);
 	r = select_nics(&job);
 	if (r < 0)
 		return r;
 	return end(&job);
 }
 DFWD_SERVES(unquarantine, end_quarantine);
+
+static int list_quarantines(const struct dfwd_request *request, struct arena *arena,
+			    const struct empty *, struct quarantined_vm_list *result)
+{
+	*result = vms_quarantined(&request->d->editor, arena);
+	return 0;
+}
+DFWD_SERVES(quarantine_show, list_quarantines);
 
 /* ---- The cluster ----------------------------------------------------------------------------- */
 

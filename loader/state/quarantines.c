@@ -4,6 +4,7 @@
 #include "libdfw/model/vports/packed_tags.h"
 #include "libdfw/store/state_db.h"
 #include "loader/state/quarantines.h"
+#include "policy/tag_values.h"
 
 void quarantines_replace(struct quarantines *quarantines, const struct quarantine_list *list)
 {
@@ -34,19 +35,22 @@ const char *quarantines_tag(const struct quarantines *quarantines, struct arena 
 	const struct vm_nic nic = vm_nic_of_spec(arena, spec);
 	const struct quarantine *quarantine = quarantine_find(&quarantines->list, &nic);
 	_cleanup_spec_ struct vport_spec *next = NULL;
-	const char *tag;
+	const char *kind, *tag;
 
 	if (!quarantine || spec_is_host(spec))
 		return NULL;
-	if (!quarantine->reason)
-		return "yes";
-	tag = arena_printf(arena, "yes: %s", quarantine->reason);
+	kind = quarantine->strict ? QUARANTINE_STRICT : QUARANTINE_USUAL;
+	/* The rules would take the text after a separator for another value of the tag. */
+	if (!quarantine->reason ||
+	    strstr(quarantine->reason, TAG_VALUE_SEPARATOR QUARANTINE_STRICT))
+		return kind;
+	tag = arena_printf(arena, "%s: %s", kind, quarantine->reason);
 	next = spec_copy(spec);
 	if (spec_tag_quarantine(next, tag) == 0 && spec_check_entry(next, spec) == 0)
 		return tag;
 	/* A reason for which the tags have no room must not hold the quarantine up. */
 	failure_forget();
-	return "yes";
+	return kind;
 }
 
 int quarantines_cover(const struct quarantines *quarantines, struct vport_spec *spec)

@@ -154,17 +154,20 @@ static void follow_exporters(const struct instance *instance)
 }
 
 /* `change` may be NULL. */
+static void export_text(const struct reported_flow *change, uint32_t slot, const char *text,
+			size_t bytes)
+{
+	export_journal_append(&exports.journal, &exports.state, change, slot, text);
+	export_state_keep(&exports.state, exports.state.sequence, slot, text);
+	send_text(&exports.publisher, text, bytes);
+}
+
 static void export_event(struct event_view view, const struct reported_flow *change)
 {
-	struct export_state *state = &exports.state;
 	char text[EVENT_TEXT_LEN];
-	size_t bytes;
 
-	view.sequence = ++state->sequence;
-	bytes = event_json(&view, text);
-	export_journal_append(&exports.journal, state, change, view.event->slot, text);
-	export_state_keep(state, view.sequence, view.event->slot, text);
-	send_text(&exports.publisher, text, bytes);
+	view.sequence = ++exports.state.sequence;
+	export_text(change, view.event->slot, text, event_json(&view, text));
 }
 
 static enum flow_end_reason ending_of(const struct dfw_event *event, const struct vport *vport)
@@ -350,25 +353,35 @@ static void take_all(void *part, const struct event_view *view)
 		export_flow(events, view);
 }
 
+static const char *own_event_text(struct arena *arena, char topic, struct event_record event,
+				  uint64_t sequence)
+{
+	_cleanup_json_ json_t *json = nullptr;
+	_cleanup_free_ char *text = nullptr;
+
+	event.head.seq = sequence;
+	json = record_encode(event_record, &event);
+	text = must_have(json_dumps(json, JSON_COMPACT));
+	return arena_printf(arena, "%c %s", topic, text);
+}
+
+/* Of dfwd's own events, exporters get only a scan. */
 static void take_own(void *events, char topic, const struct event_record *event)
 {
 	const struct vports *vports = ((const struct events *)events)->vports;
-	struct event_record numbered = *event;
-	_cleanup_json_ json_t *json = NULL;
-	_cleanup_free_ char *text = NULL;
-	const struct vport *vport;
-	char *message;
+	const struct vport *vport = vports_find(vports, string_or(event->head.vport, ""));
+	const uint32_t slot = vport ? vport->slot : DFW_MAX_VPORTS;
+	_cleanup_arena_ struct arena arena = {};
+	const char *text;
 
-	if (!hears_all())
-		return;
-	numbered.head.seq = ++all.sequence;
-	json = record_encode(event_record, &numbered);
-	text = json_dumps(json, JSON_COMPACT);
-	if (!text || asprintf(&message, "%c %s", topic, text) < 0)
-		return;
-	vport = vports_find(vports, string_or(event->head.vport, ""));
-	publish_text(&all, vport ? vport->slot : DFW_MAX_VPORTS, message, strlen(message));
-	free(message);
+	if (hears_all()) {
+		text = own_event_text(&arena, topic, *event, ++all.sequence);
+		publish_text(&all, slot, text, strlen(text));
+	}
+	if (vport && event->head.kind == EVENT_KIND_SCAN && exports.state.begin_ns) {
+		text = own_event_text(&arena, topic, *event, ++exports.state.sequence);
+		export_text(nullptr, slot, text, strlen(text));
+	}
 }
 
 static void close_all(void *events)

@@ -163,7 +163,7 @@ int heir_find_by_uuid(const struct vport_editor *editor, const struct vport_spec
 /* ---- Quarantined VMs ------------------------------------------------------------------------- */
 
 /* A failure leaves the VM to be known by its name, and must not hold the quarantine up. */
-void heir_remember_quarantined(const struct vport_editor *editor, const char *vm_id)
+void heir_remember_quarantined(const struct vport_editor *editor, const struct string_set *vm_ids)
 {
 	_cleanup_transaction_ struct db_transaction transaction = {};
 	_cleanup_selection_ struct vport_selection selection = {};
@@ -173,12 +173,15 @@ void heir_remember_quarantined(const struct vport_editor *editor, const char *vm
 	struct db *db = editor->instance->db;
 	struct fact_writer writer;
 
-	select_by_vm(&selection, vm_id);
+	if (!dict_size(vm_ids))
+		return;
+	dict_for_each_key (vm_id, vm_ids)
+		select_by_vm(&selection, vm_id);
 	cursor = store_select_vports(db, &selection);
 	while (vport_cursor_next(&cursor)) {
 		const struct recorded_nic nic = recorded_nic_of(&arena, cursor.spec);
 
-		if (!streq(nic.nic.vm_id, vm_id) || cursor.by_pattern ||
+		if (!dict_has(vm_ids, nic.nic.vm_id) || cursor.by_pattern ||
 		    vm_facts_of(db, &arena, &nic).ids.nr)
 			continue;
 		arena_on_free(&arena, spec_release, cursor.spec);

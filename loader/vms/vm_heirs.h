@@ -33,7 +33,7 @@ void heir_unbind_common_nics(const struct vm_heir *heir, struct fact_writer *wri
 [[nodiscard]] int heir_find_by_uuid(const struct vport_editor *editor,
 				    const struct vport_spec *spec,
 				    const struct platform_write *platform);
-/* Gives a quarantined VM a record, by which it is recognised under another id. */
-void heir_remember_quarantined(const struct vport_editor *editor, const char *vm_id);
+/* Gives each quarantined VM a record, by which it is recognised under another id. */
+void heir_remember_quarantined(const struct vport_editor *editor, const struct string_set *vm_ids);
 
 #endif

@@ -146,8 +146,10 @@ static int hand_quarantines_on(struct vport_editor *editor, struct arena *arena,
 			own = quarantine_new(arena, nic);
 			own.by_name = false;
 			own.reason = one->reason ? arena_strdup(arena, one->reason) : nullptr;
+			own.incident = one->incident ? arena_strdup(arena, one->incident) : nullptr;
+			own.strict = one->strict;
+			own.untrusted = one->untrusted || one->editor;
 			*list_push(arena, &next) = own;
-			break;
 		}
 	}
 	if (next.nr == nr_before)

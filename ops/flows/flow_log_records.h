@@ -261,6 +261,8 @@ RECORD_DECLARE(past_traffic, PAST_TRAFFIC_FIELDS);
 	F(optional_string, damaged, VIEWER, "a damaged file of it that was put aside")            \
 	F(lost_records_list, lost, VIEWER, "the flow records that were lost within the last day", \
 	  .omit_empty = true)                                                                     \
+	F(string_map, scanners, VIEWER,                                                           \
+	  "by vport: the scan that it has made within the last hour", .omit_empty = true)         \
 	F(u64_map, losses, VIEWER, "its losses since dfwd's start, by reason; see dfwd(8)")
 RECORD_DECLARE(flow_log_status, FLOW_LOG_STATUS_FIELDS);
 

@@ -243,7 +243,7 @@ static void forget_incidents(struct arena *arena, struct compile_input *input)
 	const struct group *blocked = policy_group(input->policy, POLICY_BLOCKED);
 	struct policy_member *members = (struct policy_member *)input->members;
 	struct policy_vport *vports = (struct policy_vport *)input->vports;
-	struct string_entry removal = {.key = POLICY_QUARANTINE};
+	struct string_entry removals[] = {{.key = POLICY_QUARANTINE}, {.key = POLICY_HELD}};
 	size_t nr_kept = 0;
 
 	for (size_t i = 0; i < input->nr_members; i++)
@@ -251,9 +251,10 @@ static void forget_incidents(struct arena *arena, struct compile_input *input)
 			members[nr_kept++] = members[i];
 	input->nr_members = nr_kept;
 	for (size_t i = 0; i < input->nr_vports; i++)
-		if (tags_get(vports[i].tags, vports[i].nr_tags, POLICY_QUARANTINE))
+		if (tags_get(vports[i].tags, vports[i].nr_tags, POLICY_QUARANTINE) ||
+		    tags_get(vports[i].tags, vports[i].nr_tags, POLICY_HELD))
 			inventory_change_tags(arena, &vports[i],
-					      &(struct string_map){&removal, .nr = 1});
+					      &(struct string_map){LIST_ITEMS(removals, 2)});
 }
 
 /* ---- Flows that would end -------------------------------------------------------------------- */

@@ -17,6 +17,7 @@
 #include "ops/policy/revisions.h"
 #include "policy/compile/membership.h"
 #include "policy/followed.h"
+#include "policy/language/model.h"
 
 static json_t *encode_rate(const void *value)
 {
@@ -228,6 +229,14 @@ static size_t list_local_prefixes(const struct dfw_vport_config *config, int dir
 	return nr;
 }
 
+/* The rules for quarantined peers are loaded in advance, and stay until the next compile. */
+static bool is_for_held_peers(const struct policy *policy, uint32_t id)
+{
+	const struct rule *rule = policy_rule_by_id(policy, id);
+
+	return rule && rule_is_built_in_as(rule, RULE_PEER);
+}
+
 /* Rules with literal local addresses are loaded for every vport. Hides those that match none of
  * this vport's addresses and have no hits, by clearing their ids. The built-in management rules are
  * never hidden, since only dfwd knows their addresses. */
@@ -256,8 +265,9 @@ static void clear_foreign_rules(const struct rule_reading *reading, const struct
 	for (size_t i = 0; i < nr; i++)
 		if (!rules[i].hits.packets && rules[i].info.id != management &&
 		    rules[i].info.id != of_host &&
-		    !policy_rule_concerns(reading->policy, rules[i].info.id, direction, &query,
-					  groups))
+		    (is_for_held_peers(reading->policy, rules[i].info.id) ||
+		     !policy_rule_concerns(reading->policy, rules[i].info.id, direction, &query,
+					   groups)))
 			rules[i].info.id = 0;
 }
 

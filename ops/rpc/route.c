@@ -3,6 +3,7 @@
 #include "libdfw/control/control.h"
 #include "libdfw/model/errors.h"
 #include "libdfw/control/request.h"
+#include "libdfw/model/vports/quarantine.h"
 #include "libdfw/pins/view_pins.h"
 #include "libdfw/store/vports.h"
 #include "ops/cluster/cluster_records.h"
@@ -495,8 +496,11 @@ static int collect_answers(struct routing *call)
 		return answer_here(call);
 	if (operation->route == ROUTE_ALL && !vport)
 		return answer_everywhere(call);
-	if (vport && operation_argument(operation, "without_host"))
+	if (vport && operation_argument(operation, "without_host")) {
+		if (quarantine_request_selects(call->arguments))
+			return answer_here(call);
 		return answer_for_vm(call, vport);
+	}
 	if (vport && operation_argument(operation, "nic"))
 		vport = nic_of_vm(call, vport).vport;
 	return answer_at_owner(call, vport);

@@ -346,6 +346,9 @@
 	  "SELinux may keep libvirt's hook from reaching dfwd.", \
 	  "`dfw-follow libvirt --hook` loads the module, labels dfw's files and tries the hook; " \
 	  "only `dfwctl doctor` on the host itself tests this") \
+	X(SCANNER, "scanner", false, \
+	  "A VM has scanned other VMs within the last hour.", \
+	  "see `dfwctl flow spread VM`; quarantine it, or add it to the group dfw-scanners") \
 	X(FEED_STALE, "feed-stale", false, \
 	  "An address feed was not updated, so its previous list holds.", \
 	  "fix the cause, and run `dfwctl feed update` there") \

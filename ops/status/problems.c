@@ -379,6 +379,9 @@ void judge_devices(struct findings at, const struct host_status *status)
 			"costs a packet about as much processor time as dfw's filtering");
 	list_for_each (platform, &status->followers)
 		judge_follower(about(at, platform->name), platform);
+	list_for_each (vport, &dfwd->flow_log.scanners)
+		add_problem(about(at, vport->key), PROBLEM_SCANNER, "vport %s scans: %s",
+			    vport->key, vport->value);
 	list_for_each (feed, &dfwd->feeds)
 		if (feed->error)
 			add_problem(about(at, feed->name), PROBLEM_FEED_STALE, "%s", feed->error);
@@ -641,7 +644,7 @@ static void judge_cluster(struct findings here, const struct cluster_status *clu
 bool problem_is_urgent(enum problem problem)
 {
 	return problem_kinds[problem].is_error || problem == PROBLEM_ADDRESS_REFUSED ||
-	       problem == PROBLEM_ADDRESS_UNGRANTED;
+	       problem == PROBLEM_ADDRESS_UNGRANTED || problem == PROBLEM_SCANNER;
 }
 
 struct reported_problem_list problems_report(struct arena *arena,

@@ -94,7 +94,7 @@ int doctor_check(const struct dfw_context *context, struct arena *arena,
 		 const struct doctor_arguments *arguments, struct found_problem_list *result);
 
 /* Whether `status` lists a vport's problem, on every host: an error, or a warning that a running VM
- * is cut off from an address, or that a stranger could take one unnoticed. */
+ * scans or is cut off from an address, or that a stranger could take one unnoticed. */
 bool problem_is_urgent(enum problem problem);
 
 #endif

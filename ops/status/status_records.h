@@ -57,14 +57,17 @@ OPERATION_DECLARE(drift, empty, host_drift_list);
 	F(boolean, drift, VIEWER, "add \"drifted\", as in the result of drift")
 RECORD_DECLARE(dfwd_status_arguments, DFWD_STATUS_ARGUMENTS_FIELDS);
 
-#define QUARANTINED_VM_FIELDS(F)                                                              \
-	F(string, vm, VIEWER, "the VM's name when its quarantine began")                      \
-	F(string, vm_id, VIEWER, "its id; any VM that gets this id is in quarantine")         \
-	F(optional_string, new_name, VIEWER, "the name of the VM that has the id now",        \
-	  .omit_empty = true)                                                                 \
-	F(optional_string, nic, VIEWER, "only this NIC is in quarantine", .omit_empty = true) \
-	F(optional_string, reason, VIEWER, "why")                                             \
-	F(string_list, vports, VIEWER, "its vports on all hosts")                             \
+#define QUARANTINED_VM_FIELDS(F)                                                               \
+	F(string, vm, VIEWER, "the VM's name when its quarantine began")                       \
+	F(string, vm_id, VIEWER, "its id; any VM that gets this id is in quarantine")          \
+	F(optional_string, new_name, VIEWER, "the name of the VM that has the id now",         \
+	  .omit_empty = true)                                                                  \
+	F(optional_string, nic, VIEWER, "only this NIC is in quarantine", .omit_empty = true)  \
+	F(optional_string, reason, VIEWER, "why")                                              \
+	F(optional_string, incident, VIEWER, "the incident that holds it", .omit_empty = true) \
+	F(boolean, strict, VIEWER, "true: it has no exceptions", .omit_empty = true)           \
+	F(u32, began, VIEWER, "in seconds since 1970", .omit_empty = true)                     \
+	F(string_list, vports, VIEWER, "its vports on all hosts")                              \
 	F(boolean, local, VIEWER, "true: the cluster log does not have it yet", .omit_empty = true)
 RECORD_DECLARE(quarantined_vm, QUARANTINED_VM_FIELDS);
 

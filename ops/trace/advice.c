@@ -286,6 +286,8 @@ const char *drop_advice(struct arena *arena, struct naming *naming, const struct
 	 * block`. */
 	if (strstr(rule, POLICY_FIRST_TIER "/quarantine-") == rule)
 		advice = "the vport is in quarantine: `dfwctl unquarantine VPORT` ends it";
+	else if (begins_with(rule, POLICY_FIRST_TIER "/peer-"))
+		advice = "the peer is in quarantine: see `dfwctl quarantine list`";
 	else if (streq(rule, STAND_IN_UNANNOUNCED))
 		advice = "the VM has the MAC or an address of a machine outside, but came "
 			 "unannounced: `dfwctl status` names the remedy";

@@ -58,6 +58,11 @@ struct waiting {
 	struct string_map lagging;
 };
 
+static const struct operation *await_operation(const struct waiting *waiting)
+{
+	return waiting->change->await ? waiting->change->await : &operation_inventory_await;
+}
+
 /* Returns false if the time is up. */
 static bool pause_waiting(struct waiting *waiting)
 {
@@ -97,8 +102,8 @@ static int wait_here(struct waiting *waiting)
 	here.host = NULL;
 	here.local = true;
 	do {
-		const int r = operation_invoke(inventory_await, &here, waiting->arena, &awaited,
-					       &progress);
+		const int r = invoke_row(&here, await_operation(waiting), waiting->arena, &awaited,
+					 &progress);
 
 		if (r < 0)
 			return r;
@@ -144,7 +149,7 @@ static int wait_for_others(struct waiting *waiting)
 {
 	const struct awaited_fact awaited = {waiting->change->fact};
 	const struct ask_arguments request = {
-		.command = operation_inventory_await.name,
+		.command = await_operation(waiting)->name,
 		.arguments =
 			arena_take_json(waiting->arena, record_encode(awaited_fact, &awaited))};
 	struct query_outcome_list pending;

@@ -75,13 +75,16 @@ RECORD_DECLARE(awaited_fact, AWAITED_FACT_FIELDS);
 	F(boolean, dfwd_silent, OPERATOR, "its dfwd does not answer", .omit_empty = true)
 RECORD_DECLARE(fact_progress, FACT_PROGRESS_FIELDS);
 OPERATION_DECLARE(inventory_await, awaited_fact, fact_progress);
+/* Like inventory-await, for the `awaited` of a quarantine_result. */
+OPERATION_DECLARE(quarantine_await, awaited_fact, fact_progress);
 
 /* A command that has changed the inventory. */
 struct inventory_change {
 	const char *fact; /* any of its facts; NULL: it has none */
 	size_t nr_records;
 	bool has_machines;
-	struct string_list owners; /* the other hosts that have its VMs */
+	struct string_list owners;     /* the other hosts that have its VMs */
+	const struct operation *await; /* in place of inventory-await, with the same records */
 };
 
 /* Waits until the live hosts enforce the change, for a few seconds at most. The context's reply

@@ -4,6 +4,7 @@
 #include "libdfw/model/vports/vm.h"
 #include "ops/policy/revisions.h"
 #include "ops/vports/vms.h"
+#include "ops/vports/vport_view.h"
 #include "policy/followed.h"
 #include "libdfw/store/vm_facts.h"
 #include "libdfw/store/vports.h"
@@ -68,6 +69,7 @@ struct vm_setting_list vm_settings_of_vport(struct arena *arena, const struct vp
 struct listed_nics {
 	LIST_OF(const struct vport_info *);
 	struct vm_nic first;
+	bool is_selected;
 	bool is_partial; /* the VM has further NICs, which the caller must not see */
 };
 
@@ -224,11 +226,12 @@ static int by_name_and_id(const void *left, const void *right)
 	return strcmp(a->id, b->id);
 }
 
-/* Describes the VM with this name. If that is NULL, describes those with these ids, or else all.
+/* Describes the VM with this name. If that is NULL, describes those that `only` asks for.
  * For an editor, only its own NICs exist. */
 static int describe_vms(const struct dfw_context *context, struct arena *arena, const char *name,
-			const struct string_list *ids, struct vm_info_list *result)
+			const struct vm_list_arguments *only, struct vm_info_list *result)
 {
+	const struct string_list *ids = &only->ids;
 	_cleanup_dict_ struct string_set wanted = {};
 	_cleanup_dict_ DICT_OF(struct listed_nics) vms = {};
 	const struct policy_view *view = context->view;
@@ -260,6 +263,7 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 		}
 		if (!name || streq(name, nic.vm) || streq(name, nic.vm_id))
 			take_derived(db, arena, vport);
+		nics->is_selected |= !only->select.nr || vport_is_selected(vport, &only->select);
 		*list_push(arena, &known) = nic;
 		if (!nics->nr)
 			nics->first = nic;
@@ -275,7 +279,8 @@ static int describe_vms(const struct dfw_context *context, struct arena *arena, 
 		_cleanup_arena_ struct arena scratch = {};
 		struct vm_info vm;
 
-		if (!nics->nr || (name && !streq(nics->first.vm_id, named.nics.items[0].vm_id)))
+		if (!nics->is_selected ||
+		    (name && !streq(nics->first.vm_id, named.nics.items[0].vm_id)))
 			continue;
 		if (name)
 			ask_owners(context, arena, nics);
@@ -336,14 +341,14 @@ static int list_gone_vms(const struct dfw_context *context, struct arena *arena,
 static int list_vms(const struct dfw_context *context, struct arena *arena,
 		    const struct vm_list_arguments *arguments, struct vm_info_list *result)
 {
-	if (arguments->gone && arguments->ids.nr)
-		return fail_invalid("give either \"gone\" or \"ids\"");
+	if (arguments->gone && (arguments->ids.nr || arguments->select.nr))
+		return fail_invalid("give either \"gone\", or \"ids\" and selectors");
 	if (arguments->gone)
 		return list_gone_vms(context, arena, result);
 	if (arguments->current && in_cluster(context->instance) &&
 	    !vport_lag_catch_up(context, arena))
 		reply_lacks(context, NULL, "this host lacks the latest vports of other hosts");
-	return describe_vms(context, arena, NULL, &arguments->ids, result);
+	return describe_vms(context, arena, NULL, arguments, result);
 }
 
 OPERATION_RUNS(vm_list, list_vms);
@@ -359,7 +364,8 @@ static int show_vm(const struct dfw_context *context, struct arena *arena,
 		   const struct vm_show_arguments *arguments, struct vm_info *result)
 {
 	struct vm_info_list vms = {};
-	const int r = describe_vms(context, arena, arguments->name, &(struct string_list){}, &vms);
+	const int r =
+		describe_vms(context, arena, arguments->name, &(struct vm_list_arguments){}, &vms);
 
 	if (r == 0)
 		*result = vms.items[0];

@@ -4,9 +4,11 @@
 #include <sodium.h>
 
 #include "libdfw/store/vports.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "ops/cluster/cluster_records.h"
 #include "ops/rpc/cluster_operation.h"
 #include "ops/rpc/instance.h"
+#include "ops/vports/quarantine.h"
 #include "ops/vports/vms.h"
 #include "libdfw/control/request.h"
 #include "ops/vports/vport_view.h"
@@ -31,6 +33,7 @@ struct chosen_nic {
 	struct vm_nic nic;
 	struct vm_change change; /* without a name */
 	bool is_assigned;
+	bool enters_quarantine;
 };
 
 /* The changes of one host's VMs. */
@@ -49,6 +52,8 @@ struct vm_job {
 	const struct vm_set_arguments *arguments;
 	struct db *db;
 	bool has_other_hosts;
+	bool has_selector;				  /* a name is a pattern or has tags */
+	LIST_OF(struct quarantine_arguments) quarantines; /* what the changes ask for by the tag */
 	bool has_waited;		   /* for dfwd to save the vports of other hosts */
 	DICT_OF(struct chosen_nic) chosen; /* by the name of the vport */
 	LIST_OF(struct host_batch) batches;
@@ -77,18 +82,25 @@ static int choose_nic(struct vm_job *job, const struct vm_nic *nic, const struct
 	return 0;
 }
 
-static int choose_tagged(struct vm_job *job, const struct vm_change *change)
+/* A host's own vport is meant by its name or a tag, but not by a pattern. */
+static int choose_matching(struct vm_job *job, const struct vm_change *change)
 {
-	_cleanup_selection_ struct vport_selection selection = {.only_own = job->context->local};
-	struct vm_nics nics;
+	const struct vm_nics nics =
+		store_nics_matching(job->db, job->arena, change->name, job->context->local);
+	const bool has_tag = strchr(change->name, '=');
+	size_t nr = 0;
 	int r = 0;
 
-	select_by_tag(&selection, change->name);
-	nics = store_select_nics(job->db, job->arena, &selection);
-	if (!nics.nr)
-		return fail_invalid("no vport has the tag %s", change->name);
-	for (size_t i = 0; i < nics.nr && r == 0; i++)
-		r = choose_nic(job, &nics.items[i], change);
+	job->has_selector = true;
+	list_for_each (nic, &nics) {
+		if (r < 0 || (nic->is_host && !has_tag))
+			continue;
+		r = choose_nic(job, nic, change);
+		nr++;
+	}
+	if (!nr)
+		return fail_invalid("no vport has the %s %s", has_tag ? "tag" : "name",
+				    change->name);
 	return r;
 }
 
@@ -148,20 +160,61 @@ static int choose_named(struct vm_job *job, const struct vm_change *change)
 	return r;
 }
 
-static int choose_nics(struct vm_job *job, const struct vm_change *change)
+static bool is_quarantined(const struct vm_job *job, const char *name)
 {
-	const struct vm_change bare = {.name = change->name,
-				       .nic = change->nic,
-				       .base = change->base,
-				       .confirms = change->confirms};
+	const struct vm_nics nics = store_nics_named(job->db, job->arena, string_or(name, ""));
 
-	if (!change->name)
+	list_for_each (nic, &nics)
+		if (nic->quarantined)
+			return true;
+	return false;
+}
+
+/* Returns the change without the tag of a quarantine, which is no setting, and notes that. */
+static struct vm_change take_quarantine(struct vm_job *job, struct vm_change change)
+{
+	const char *value = string_map_get(&change.tag_changes, POLICY_QUARANTINE);
+	struct quarantine_arguments wanted = {.vm = {.target = {.name = change.name,
+								.dry_run = job->arguments->dry_run,
+								.force = job->arguments->force},
+						     .nic = change.nic}};
+	struct string_map rest = {};
+
+	/* A client that replaces all tags of a quarantined VM sends that one back. */
+	if (!value && change.update.tags) {
+		value = string_map_get(change.update.tags, POLICY_QUARANTINE);
+		if (value && is_quarantined(job, change.name))
+			return change;
+	}
+	if (!value)
+		return change;
+	list_for_each (tag, &change.tag_changes)
+		if (!streq(tag->key, POLICY_QUARANTINE))
+			*list_push(job->arena, &rest) = *tag;
+	change.tag_changes = rest;
+	wanted.strict =
+		streq(value, QUARANTINE_STRICT) || begins_with(value, QUARANTINE_STRICT ": ");
+	if (value[0] && !streq(value, QUARANTINE_USUAL) && !streq(value, QUARANTINE_STRICT))
+		wanted.reason = string_or(quarantine_tag_reason(value), value);
+	*list_push(job->arena, &job->quarantines) = wanted;
+	return change;
+}
+
+static int choose_nics(struct vm_job *job, const struct vm_change *given)
+{
+	const struct vm_change bare = {.name = given->name,
+				       .nic = given->nic,
+				       .base = given->base,
+				       .confirms = given->confirms};
+	const struct vm_change change = take_quarantine(job, *given);
+
+	if (!change.name)
 		return fail_invalid("a change needs the \"name\" of its VM");
-	if (change->confirms && !record_equal(vm_change, change, &bare))
-		return fail_invalid("%s: a change that confirms sets nothing else", change->name);
-	if (strchr(change->name, '='))
-		return choose_tagged(job, change);
-	return choose_named(job, change);
+	if (change.confirms && !record_equal(vm_change, given, &bare))
+		return fail_invalid("%s: a change that confirms sets nothing else", change.name);
+	if (!vm_selector_is_name(change.name))
+		return choose_matching(job, &change);
+	return choose_named(job, &change);
 }
 
 /* ---- What the caller has seen ---------------------------------------------------------------- */
@@ -288,7 +341,7 @@ static int plan_batches(struct vm_job *job)
 	if (arguments->vms.nr &&
 	    !record_equal(vm_change, &arguments->change, &(struct vm_change){}))
 		return fail_invalid("give either \"vms\", or one change with its \"name\"");
-	if (arguments->if_match && strchr(string_or(arguments->change.name, "="), '='))
+	if (arguments->if_match && !vm_selector_is_name(string_or(arguments->change.name, "*")))
 		return fail_invalid("an ETag is that of one VM, which \"name\" must give");
 	if (arguments->machines.nr && !job->has_other_hosts && in_cluster(job->context->instance))
 		return fail_invalid("machines outside are the same on all hosts");
@@ -440,6 +493,23 @@ static int send_batches(struct vm_job *job)
 	return 0;
 }
 
+static int begin_quarantines(struct vm_job *job)
+{
+	list_for_each (wanted, &job->quarantines) {
+		struct quarantine_result result;
+		const int r =
+			operation_invoke(quarantine, job->context, job->arena, wanted, &result);
+
+		if (r < 0)
+			return r;
+		job->answer.changed |= result.changed;
+		list_for_each (vport, &result.vports)
+			if (dict_has(&job->chosen, *vport))
+				dict_get(&job->chosen, *vport)->enters_quarantine |= result.changed;
+	}
+	return 0;
+}
+
 static void wait_for_answer(const struct vm_job *job, const struct vm_batch_answer *answer,
 			    struct string_map *lagging)
 {
@@ -491,8 +561,10 @@ static int add_batch_results(const struct vm_job *job, const struct host_batch *
 		names = &job->answer.vports;
 	list_for_each (name, names) {
 		const struct changed_vport *change = dict_get(changed, *name);
+		const struct chosen_nic *chosen = dict_get(&job->chosen, *name);
 		struct vport_edit_result vport = {.changed = change != NULL};
 
+		vport.changed |= chosen && chosen->enters_quarantine;
 		if (!arguments->dry_run && !arguments->brief && !batch->is_away) {
 			const int r = read_back(job, batch, *name, &vport.now);
 
@@ -502,7 +574,7 @@ static int add_batch_results(const struct vm_job *job, const struct host_batch *
 		vport.now.vport.name = *name;
 		if (change)
 			vport.tags = change->tags;
-		if (change || !arguments->brief)
+		if (vport.changed || !arguments->brief)
 			*list_push(job->arena, &result->vports) = vport;
 	}
 	return 0;
@@ -511,8 +583,13 @@ static int add_batch_results(const struct vm_job *job, const struct host_batch *
 static int make_result(const struct vm_job *job, struct vm_set_result *result)
 {
 	_cleanup_dict_ struct changed_vports changed = {};
+	_cleanup_dict_ struct string_set selected = {};
 	int r = 0;
 
+	dict_for_each (chosen, &job->chosen)
+		if (job->has_selector)
+			string_set_add(&selected, string_or(chosen->nic.vm_id, chosen->nic.vm));
+	result->selected = (uint32_t)dict_size(&selected);
 	result->changed = job->answer.changed;
 	result->machines = job->answer.machines;
 	result->notes = job->answer.notes;
@@ -563,6 +640,8 @@ static int set_vms(const struct dfw_context *context, struct arena *arena,
 	if (job.batches.nr > 1)
 		job.id = random_id(arena);
 	r = send_batches(&job);
+	if (r == 0)
+		r = begin_quarantines(&job);
 	if (r == 0)
 		r = make_result(&job, result);
 	list_sort(&result->vports, by_vport);

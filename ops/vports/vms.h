@@ -41,6 +41,7 @@ RECORD_DECLARE(vm_settings, VM_SETTINGS_FIELDS);
 RECORD_DECLARE(vm_info, VM_INFO_FIELDS);
 
 #define VM_LIST_ARGUMENTS_FIELDS(F)                                                               \
+	F(string_list, select, TENANT, SELECT_HELP, .omit_empty = true)                           \
 	F(boolean, current, OPERATOR, "first wait for what other hosts have only just published", \
 	  .omit_empty = true)                                                                     \
 	F(string_list, ids, TENANT, "only the VMs with these ids", .omit_empty = true)            \
@@ -65,7 +66,7 @@ RECORD_DECLARE(vm_update, VM_UPDATE_FIELDS);
 
 #define VM_CHANGE_FIELDS(F)                                                             \
 	F(optional_string, name, TENANT,                                                \
-	  "a VM's name or id, a vport's name, or K=V for the vports with this tag",     \
+	  "a VM's name or id, a vport's name, a pattern, or tags: K=V,K=V",             \
 	  .refers_to = REF_VPORT, .omit_empty = true)                                   \
 	F(boolean, nic, TENANT, "only that vport, and not its VM", .omit_empty = true)  \
 	F(optional_i64, base, TENANT, VM_BASE_HELP, .omit_empty = true)                 \
@@ -99,14 +100,16 @@ int vm_check_base(const char *vport, uint32_t version, struct optional_i64 base)
 	F(force, force, TENANT, FORCE_HELP, .omit_empty = true)
 RECORD_DECLARE(vm_set_arguments, VM_SET_ARGUMENTS_FIELDS);
 
-#define VM_SET_RESULT_FIELDS(F)                                                               \
-	F(boolean, changed, TENANT, "false: all were like this already")                      \
-	F(machine_change_list, machines, OPERATOR, "the machines outside that change",        \
-	  .omit_empty = true)                                                                 \
-	F(string_list, notes, OPERATOR,                                                       \
-	  "the addresses and MACs of imported machines that others have", .omit_empty = true) \
-	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)                      \
-	F(vport_edit_result_list, vports, TENANT,                                             \
+#define VM_SET_RESULT_FIELDS(F)                                                                \
+	F(boolean, changed, TENANT, "false: all were like this already")                       \
+	F(machine_change_list, machines, OPERATOR, "the machines outside that change",         \
+	  .omit_empty = true)                                                                  \
+	F(string_list, notes, OPERATOR,                                                        \
+	  "the addresses and MACs of imported machines that others have", .omit_empty = true)  \
+	F(string_map, lagging, VIEWER, LAGGING_HELP, .omit_empty = true)                       \
+	F(u32, selected, VIEWER, "after a pattern or a tag: the number of VMs that are meant", \
+	  .omit_empty = true)                                                                  \
+	F(vport_edit_result_list, vports, TENANT,                                              \
 	  "each NIC, as from vport-set; after a dry run only its name and changed")
 RECORD_DECLARE(vm_set_result, VM_SET_RESULT_FIELDS);
 OPERATION_DECLARE(vm_set, vm_set_arguments, vm_set_result);

@@ -191,12 +191,15 @@ LIST_DECLARE(packed_vport_info);
 
 /* ---- Reading vports -------------------------------------------------------------------------- */
 
-#define VPORT_LIST_ARGUMENTS_FIELDS(F)                                               \
-	F(optional_string, match, TENANT,                                            \
-	  "only with this tag K=V, or this text in the name, an address or a tag")   \
-	F(optional_string, on, TENANT, "only those on this host")                    \
-	F(optional_string_list, names, VIEWER, "only those with one of these names") \
-	F(i64, skip, TENANT, "leave out the first so many")                          \
+#define SELECT_HELP "only those that one of these names, patterns or lists of tags means"
+
+#define VPORT_LIST_ARGUMENTS_FIELDS(F)                                                    \
+	F(string_list, select, TENANT, SELECT_HELP, .omit_empty = true)                   \
+	F(optional_string, match, TENANT,                                                 \
+	  "only with these tags or this pattern, or this text in a name, address or tag") \
+	F(optional_string, on, TENANT, "only those on this host")                         \
+	F(optional_string_list, names, VIEWER, "only those with one of these names")      \
+	F(i64, skip, TENANT, "leave out the first so many")                               \
 	F(i64, most, TENANT, "only the first so many")
 RECORD_DECLARE(vport_list_arguments, VPORT_LIST_ARGUMENTS_FIELDS);
 OPERATION_DECLARE(vport_list, vport_list_arguments, vport_info_list);

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Reads the vports of this host from the kernel, their devices and state.db, without dfwd. */
 #include "common/base/addr.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "libdfw/store/vports.h"
 #include "libdfw/pins/flow_table.h"
 #include "libdfw/pins/view_pins.h"
@@ -305,17 +306,29 @@ static bool any_contains(const struct string_list *list, const char *text)
 	return false;
 }
 
-/* Whether the vport has the tag K=V; or else has the text in its name, an address or a tag. */
+bool vport_is_selected(const struct vport_info *vport, const struct string_list *selectors)
+{
+	const struct vport_settings *settings = &vport->status.settings;
+	const struct vm_nic given = {
+		.vport = vport->name, .vm = settings->vm, .vm_id = settings->vm_id};
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_nic nic = vm_nic_complete(&arena, given);
+
+	return vm_selectors_match(selectors, &nic, &settings->tags);
+}
+
+/* Whether the text is a selector that means the vport, or is in its name, an address or a tag. */
 static bool vport_matches(const struct vport_info *vport, const char *text)
 {
 	const struct vport_settings *settings = &vport->status.settings;
-	const char *equals = strchr(text, '=');
 
-	if (equals) {
-		_cleanup_free_ char *key = must_have(strndup(text, (size_t)(equals - text)));
-
-		return streq(string_map_get(&settings->tags, key), equals + 1);
-	}
+	if (!vm_selector_is_name(text) &&
+	    vport_is_selected(vport, &(struct string_list){LIST_ITEMS(&text, 1)}))
+		return true;
+	if (strchr(text, '='))
+		return false;
+	if (streq(text, "quarantined") && string_map_get(&settings->tags, POLICY_QUARANTINE))
+		return true;
 	list_for_each (tag, &settings->tags)
 		if (strstr(tag->value, text))
 			return true;
@@ -361,14 +374,18 @@ bool vport_page_wants(struct vport_page *page, const char *name, const char *hos
 		return false;
 	if (arguments->on && !streq(string_or(host, ""), arguments->on))
 		return false;
-	return arguments->match || !is_skipped(page);
+	return arguments->match || arguments->select.nr || !is_skipped(page);
 }
 
 bool vport_page_takes(struct vport_page *page, const struct vport_info *vport)
 {
+	const struct string_list *select = &page->arguments->select;
 	const char *match = page->arguments->match;
 
-	if (match && (!vport_matches(vport, match) || is_skipped(page)))
+	if ((match && !vport_matches(vport, match)) ||
+	    (select->nr && !vport_is_selected(vport, select)))
+		return false;
+	if ((match || select->nr) && is_skipped(page))
 		return false;
 	page->left--;
 	return true;

@@ -101,4 +101,7 @@ bool vport_page_wants(struct vport_page *page, const char *name, const char *hos
  * argument `match` was given. */
 bool vport_page_takes(struct vport_page *page, const struct vport_info *vport);
 
+/* Whether one of the selectors of vm_selector.h means the vport. */
+bool vport_is_selected(const struct vport_info *vport, const struct string_list *selectors);
+
 #endif

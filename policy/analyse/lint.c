@@ -101,7 +101,8 @@ static void tell_linted_rule(struct linter *linter, const struct rule_record *re
 	char end[UTC_TEXT_LEN];
 	const char *when;
 
-	if (rule->disabled)
+	/* An exception of a quarantine acts through built-in rules, and only in an incident. */
+	if (rule->disabled || streq(rule->tier->name, POLICY_FORENSICS))
 		return;
 	if (rule->server_name)
 		lint_server_name(linter, rule, name);

@@ -109,7 +109,7 @@ static int reduce_classes(void *data)
 	 * third reference for each class. A quick first block is not worth a tenant's room. */
 	if (plan->class_limit->prepares_for_blocks) {
 		plan->class_limit->prepares_for_blocks = false;
-		plan->built_in_groups = false;
+		plan->built_in_groups = plan->holds_peers = false;
 		return -EAGAIN;
 	}
 	r = plan->class_limit->of_tier ? 0 : measure_classes(plan);
@@ -182,6 +182,7 @@ int compile_in_this_process(struct compile_job *job)
 		.nr_members = job->input.nr_members,
 		.list = job->list,
 		.built_in_groups = prepares_for_blocks(job),
+		.holds_peers = prepares_for_blocks(job),
 		.errors = job->errors,
 		.closed = &closed,
 	};

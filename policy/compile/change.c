@@ -230,10 +230,12 @@ int compiled_fit_vports(const struct compiled *compiled, const struct policy_vpo
 /* ---- Vports: their addresses ----------------------------------------------------------------- */
 
 /* Lists the memberships of one vport's addresses in these sets, in one address space. */
-static void list_in_layer(struct arena *scratch, const struct policy_vport *vport,
+static void list_in_layer(struct compiler *compiler, const struct policy_vport *vport,
 			  const struct set_list *sets, uint64_t layer, int times,
 			  struct memberships *list)
 {
+	struct arena *scratch = &compiler->scratch;
+
 	list_for_each (id, sets) {
 		for (size_t i = 0; i < vport->nr_addresses; i++)
 			if (vport_keeps(vport, i))
@@ -242,6 +244,8 @@ static void list_in_layer(struct arena *scratch, const struct policy_vport *vpor
 					{vport->addresses[i], DFW_ADDR_BITS, {}},
 					*id,
 					times};
+		if (operand_is_held(compiler->address_sets.items[*id].operand))
+			continue;
 		for (size_t i = 0; i < vport->nr_prefixes; i++)
 			*list_push(scratch, list) =
 				(struct membership){layer, vport->prefixes[i], *id, times};
@@ -260,6 +264,8 @@ static int list_memberships(struct compiler *compiler, const struct policy_vport
 
 	if (r < 0)
 		return r;
+	if (vport_is_held(vport) && !compiler->holds_peers)
+		return -ENOTSUP;
 	for (uint32_t id = 0; id < compiler->address_sets.nr; id++) {
 		const struct address_set *set = &compiler->address_sets.items[id];
 
@@ -269,7 +275,7 @@ static int list_memberships(struct compiler *compiler, const struct policy_vport
 	}
 	for (size_t i = 0; i < vport_nr_spaces(vport); i++)
 		if (layer_of_space(compiler->out, vport_space(vport, i), &layer))
-			list_in_layer(scratch, vport, &sets, layer, times, list);
+			list_in_layer(compiler, vport, &sets, layer, times, list);
 	return 0;
 }
 

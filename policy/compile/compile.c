@@ -147,9 +147,14 @@ static void build_compiled_hash(struct compiler *compiler)
 	digest_end(&state, out->hash);
 }
 
-static bool begins_with_group(const struct operand_list *list)
+/* The exceptions of a quarantine are the operator's rules, and may begin with any group. */
+static bool needs_built_in_groups(const struct rule *rule)
 {
-	return list->nr && list->items[0].kind == OPERAND_GROUP;
+	const struct operand_list *end = rule->from.nr ? &rule->from : &rule->to;
+
+	if (rule_is_built_in_as(rule, RULE_FORENSICS) || rule_is_built_in_as(rule, RULE_PEER))
+		return false;
+	return end->nr && end->items[0].kind == OPERAND_GROUP;
 }
 
 static void list_rule(struct compiler *compiler, const struct rule *rule)
@@ -182,7 +187,9 @@ static void list_tier(struct compiler *compiler, const struct tier *tier)
 			continue;
 		/* The rules of the built-in groups cost nothing while those are empty. */
 		if (tier == compiler->policy->first && !compiler->built_in_groups &&
-		    (begins_with_group(&rule->from) || begins_with_group(&rule->to)))
+		    needs_built_in_groups(rule))
+			continue;
+		if (!compiler->holds_peers && rule_is_built_in_as(rule, RULE_PEER))
 			continue;
 		list_rule(compiler, rule);
 	}
@@ -199,6 +206,8 @@ static void list_rules(struct compiler *compiler)
 	compiler->rules = arena_alloc(&compiler->arena, max * sizeof(*compiler->rules));
 	for (size_t i = 0; i < compiler->nr_members; i++)
 		compiler->built_in_groups |= compiler->members[i].group->built_in;
+	for (size_t i = 0; i < compiler->nr_vports; i++)
+		compiler->holds_peers |= vport_is_held(&compiler->vports[i]);
 	if (!compiler->measures)
 		list_tier(compiler, policy->first);
 	for (size_t i = 0; i < policy->tiers.nr; i++)

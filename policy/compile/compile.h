@@ -42,6 +42,11 @@ struct address_match {
 	struct set_list out;
 };
 
+static inline bool vport_is_held(const struct policy_vport *vport)
+{
+	return tags_get(vport->tags, vport->nr_tags, POLICY_HELD);
+}
+
 enum rule_end {
 	END_FROM,
 	END_TO,
@@ -182,6 +187,7 @@ struct compiler {
 	const struct address_list *list;
 	/* the built-in groups have members, or are ready for them; else their rules are left out */
 	bool built_in_groups;
+	bool holds_peers; /* likewise for vports with the tag POLICY_HELD */
 	struct policy_errors *errors;
 	struct closed_tiers *closed; /* grows from one attempt at a compile to the next */
 	struct class_limit *class_limit;

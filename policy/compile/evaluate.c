@@ -86,6 +86,14 @@ void evaluate_add_owner(struct arena *arena, struct subject *subject,
 
 static bool group_matches(const struct subject *subject, const struct group *group, bool in_denial);
 
+static bool has_address_alone(const struct subject *subject)
+{
+	const struct policy_vport *vport = subject->vport;
+
+	return vport && subject->address && !subject->ambiguous &&
+	       addr_listed(vport->addresses, vport->nr_addresses, subject->address);
+}
+
 /* `in_denial` says that a match would help to deny the packet. If the owner of the address is
  * uncertain, a vport selector matches exactly in that case, so that the rule fails closed. */
 static bool operand_matches(const struct subject *subject, const struct operand *operand,
@@ -107,6 +115,8 @@ static bool operand_matches(const struct subject *subject, const struct operand 
 				return true;
 		return false;
 	default:
+		if (operand_is_held(operand) && !has_address_alone(subject))
+			return false;
 		if (subject->ambiguous)
 			return in_denial;
 		list_for_each (sharer, &subject->sharers)

@@ -76,6 +76,8 @@ static bool address_set(struct compiler *compiler, const struct operand *operand
 			  (operand->kind != OPERAND_GROUP || operand->group->has_vports);
 	if (!key.with_vports && !operand_has_addresses(compiler, operand))
 		return false;
+	if (operand_is_held(operand) && !compiler->holds_peers)
+		return false;
 	if (operand->kind == OPERAND_TAG) {
 		text = tag_text(compiler, operand->tag);
 	} else if (operand->kind == OPERAND_VPORT) {
@@ -191,7 +193,8 @@ static void list_sets(struct compiler *compiler, const struct group *group,
 		} else if (address_set(compiler, operand, role.remote, &set)) {
 			compiler->address_sets.items[set].remote |= role.remote;
 			compiler->address_sets.items[set].local |= !role.remote;
-			names_vports |= compiler->address_sets.items[set].with_vports;
+			names_vports |= compiler->address_sets.items[set].with_vports &&
+					!operand_is_held(operand);
 		} else {
 			continue;
 		}

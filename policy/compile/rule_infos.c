@@ -21,7 +21,8 @@ static uint8_t rule_flags(const struct policy *policy, const struct rule *rule)
 		flags |= DFW_RULE_STATELESS;
 	if (rule->limit_per_source)
 		flags |= DFW_RULE_LIMIT_SOURCE;
-	if (rule->tier == policy->first)
+	/* The datapath exempts a built-in allowance from the overrides. */
+	if (rule->tier == policy->first && !rule_is_built_in_as(rule, RULE_FORENSICS))
 		flags |= DFW_RULE_BUILT_IN;
 	if (rule->names)
 		flags |= DFW_RULE_NAMES;

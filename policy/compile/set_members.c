@@ -94,6 +94,8 @@ static void add_vport_addresses(const struct filling *filling, const struct poli
 	for (size_t i = 0; i < vport->nr_addresses; i++)
 		if (vport_keeps(vport, i) && !dfw_address_is_name(&vport->addresses[i]))
 			add_membership(filling, layer, &vport->addresses[i], DFW_ADDR_BITS, set);
+	if (operand_is_held(filling->compiler->address_sets.items[set].operand))
+		return;
 	for (size_t i = 0; i < vport->nr_prefixes; i++)
 		if (!dfw_address_is_name(&vport->prefixes[i].address))
 			add_membership(filling, layer, &vport->prefixes[i].address,

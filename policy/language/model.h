@@ -20,6 +20,7 @@
 
 #include "common/base/arena.h"
 #include "common/base/hash_table.h"
+#include "policy/policy.h"
 #include "policy/quota.h"
 #include "common/encoding/codec.h"
 
@@ -191,6 +192,14 @@ static inline bool operand_is_selector(const struct operand *operand)
 {
 	return operand->kind == OPERAND_VPORT || operand->kind == OPERAND_VM ||
 	       operand->kind == OPERAND_TAG || operand->kind == OPERAND_NETWORK;
+}
+
+/* Whether the operand, which may be NULL, tests the tag POLICY_HELD. It then means only addresses
+ * that are certainly a vport's own: no ambiguous or shared ones, and no prefixes. */
+static inline bool operand_is_held(const struct operand *operand)
+{
+	return operand && operand->kind == OPERAND_TAG && operand->tag->text &&
+	       strcmp(operand->tag->key, POLICY_HELD) == 0;
 }
 
 /* Whether the operand is a group with exceptions, or with such a group in it. */
@@ -452,6 +461,19 @@ struct tier {
 	/* The first error in that part, or NULL. The tier then has no rules, and is closed. */
 	const char *fault;
 };
+
+/* The names of the built-in rules that are made from those of POLICY_FORENSICS begin with the
+ * first two. All built-in rules that act at a quarantined VM's peers begin with the third. */
+#define RULE_FORENSICS	    "forensics."
+#define RULE_PEER_FORENSICS "peer-forensics."
+#define RULE_PEER	    "peer-"
+
+/* Whether this is a built-in rule whose name begins with `prefix`. */
+static inline bool rule_is_built_in_as(const struct rule *rule, const char *prefix)
+{
+	return strncmp(rule->name, prefix, strlen(prefix)) == 0 &&
+	       strcmp(rule->tier->name, POLICY_FIRST_TIER) == 0;
+}
 
 /* Whether the tier decides only at some vports. A tenant may be its author. */
 static inline bool tier_is_confined(const struct tier *tier)

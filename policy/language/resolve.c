@@ -85,7 +85,10 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
 	return hash_table_add_name(&policy->arena, &resolver->services, service->name, service);
 }
 
-#define MEMBERS "tag " POLICY_HOST "=" POLICY_HOST_MEMBER
+#define MEMBERS	    "tag " POLICY_HOST "=" POLICY_HOST_MEMBER
+#define STRICT	    "tag " POLICY_QUARANTINE "=" QUARANTINE_STRICT "*"
+#define STRICT_PEER "tag " POLICY_HELD "=" QUARANTINE_STRICT
+#define AT_VMS	    " applied-to not tag " POLICY_HOST "\n"
 
 /* Adds the built-in tier and its groups, parsed like a user's file. A policy cannot override them
  * or reuse their names.
@@ -95,19 +98,27 @@ static struct service *add_built_in_service(struct resolver *resolver, const cha
  * address. Hosts have their own management rule, because a host often lies in a management prefix,
  * and that must not allow all its outgoing connections. The cluster's ports come before the blocked
  * addresses, so that `unblock` always reaches every host. A copy in a rehearsal has the address of
- * its original, so it must reach only other copies, even where a router leads to production. */
+ * its original, so it must reach only other copies, even where a router leads to production.
+ *
+ * The peers of a quarantined VM drop its traffic, too. Hosts do not, so that no VM's address splits
+ * the cluster. add_exceptions() replaces the two rules that are named for the forensics. */
 static void add_first_tier(struct resolver *resolver)
 {
 	static const char text[] =
 		"group " POLICY_MANAGEMENT " { }\n"
 		"group " POLICY_BLOCKED " { }\n"
 		"tier " POLICY_FIRST_TIER " {\n"
+		"quarantine-strict-out: drop out from any, 0.0.0.0/0, ::/0 applied-to " STRICT "\n"
+		"quarantine-strict-in: drop in to any, 0.0.0.0/0, ::/0 applied-to " STRICT "\n"
+		"peer-strict-out: drop out to " STRICT_PEER AT_VMS
+		"forensics: allow from not " POLICY_BLOCKED " applied-to tag " POLICY_QUARANTINE
+		"=" QUARANTINE_USUAL "*, not tag " DOUBT_TAG ", not tag " REHEARSAL_TAG "\n"
 		"quarantine-out: drop out from any, 0.0.0.0/0, ::/0 applied-to "
 		"tag " POLICY_QUARANTINE "\n"
 		"rehearsal: drop out from any, 0.0.0.0/0, ::/0 to not tag " REHEARSAL_TAG
 		", not 224.0.0.0/4, not 255.255.255.255, not ff00::/8 applied-to tag " REHEARSAL_TAG
 		"\n"
-		"management: allow from " POLICY_MANAGEMENT " applied-to not tag " POLICY_HOST "\n"
+		"management: allow from " POLICY_MANAGEMENT ", not tag " POLICY_HELD AT_VMS
 		"management-host: allow from " POLICY_MANAGEMENT " to any-vport applied-to "
 		"tag " POLICY_HOST "\n"
 		"quarantine-in: drop in to any, 0.0.0.0/0, ::/0 applied-to tag " POLICY_QUARANTINE
@@ -121,7 +132,9 @@ static void add_first_tier(struct resolver *resolver)
 		"blocked-out: drop out to " POLICY_BLOCKED "\n"
 		"blocked-vm-in: drop in to " POLICY_BLOCKED "\n"
 		"blocked-vm-out: drop out from " POLICY_BLOCKED "\n"
-		"}\n";
+		"peer-strict-in: drop in from " STRICT_PEER AT_VMS "peer-forensics: pass" AT_VMS
+		"peer-quarantine-in: drop in from tag " POLICY_HELD AT_VMS
+		"peer-quarantine-out: drop out to tag " POLICY_HELD AT_VMS "}\n";
 	struct policy *policy = resolver->policy;
 	size_t groups = policy->groups.nr;
 
@@ -554,7 +567,8 @@ bool rule_has_tcp_port(const struct rule *rule, uint32_t port)
 
 static bool may_have_editor(const struct tier *tier)
 {
-	return tier_is_confined(tier) && !file_is_followed(tier->place.file);
+	return tier_is_confined(tier) && !file_is_followed(tier->place.file) &&
+	       !streq(tier->name, POLICY_FORENSICS);
 }
 
 #define HTTPS_PORT 443
@@ -738,6 +752,112 @@ static void check_tiers(struct resolver *resolver)
 	}
 }
 
+/* ---- The exceptions of a quarantine ---------------------------------------------------------- */
+
+/* The tier itself is never reached, since a quarantine decides first. That holds in releases which
+ * do not know it, too. */
+static bool applies_to_quarantine(const struct tier *tier)
+{
+	const struct operand *operand = tier->applied_to.items;
+
+	return tier->applied_to.nr == 1 && operand->kind == OPERAND_TAG && !operand->negated &&
+	       streq(operand->tag->text, POLICY_QUARANTINE) && !tier->delegated && !tier->has_part;
+}
+
+static void check_exception(struct resolver *resolver, const struct rule *rule)
+{
+	const bool is_plain = !rule->applied_to.nr && !rule->names && !rule->times &&
+			      !rule->stateless && !rule_compares(rule) && !rule_steers(rule) &&
+			      rule->on_change == DFW_ON_CHANGE_REVALIDATE;
+
+	if (rule->action != DFW_ACTION_ALLOW || !is_plain)
+		parser_error(resolver->parser, &rule->place,
+			     "rule '%s': an exception of a quarantine is an 'allow' without host "
+			     "names, times, applied-to, same, different, stateless, on-change, "
+			     "mirror or inspect",
+			     rule->name);
+	if (strlen(RULE_PEER_FORENSICS) + strlen(rule->name) > MODEL_MAX_NAME)
+		parser_error(resolver->parser, &rule->place,
+			     "rule '%s': the name of an exception has at most %zu characters",
+			     rule->name, MODEL_MAX_NAME - strlen(RULE_PEER_FORENSICS));
+}
+
+/* Returns the checked tier POLICY_FORENSICS, or NULL. */
+static const struct tier *find_forensics(struct resolver *resolver)
+{
+	list_for_each (item, &resolver->policy->tiers) {
+		const struct tier *tier = *item;
+
+		if (!streq(tier->name, POLICY_FORENSICS) || file_is_followed(tier->place.file))
+			continue;
+		if (!applies_to_quarantine(tier))
+			parser_error(resolver->parser, &tier->place,
+				     "this tier is the operator's, and must begin with `tier "
+				     "%s applied-to tag %s`",
+				     POLICY_FORENSICS, POLICY_QUARANTINE);
+		list_for_each (rule, &tier->rules)
+			check_exception(resolver, *rule);
+		return tier;
+	}
+	return nullptr;
+}
+
+static struct operand_list with_operand(struct arena *arena, const struct operand_list *list,
+					const struct operand *last)
+{
+	struct operand_list longer = {};
+
+	list_for_each (operand, list)
+		*list_push(arena, &longer) = *operand;
+	*list_push(arena, &longer) = *last;
+	return longer;
+}
+
+/* Returns the built-in rule that stands for an exception at the place of `slot`. At the VM it
+ * allows, except blocked addresses. At a peer it leaves the verdict to the peer's own rules. */
+static struct rule *make_exception(struct arena *arena, const struct rule *slot,
+				   const struct rule *exception)
+{
+	static const enum rule_direction opposite[] = {[RULE_IN] = RULE_OUT, [RULE_OUT] = RULE_IN};
+	struct rule *rule = arena_copy(arena, exception, sizeof(*exception));
+
+	rule->name = arena_printf(arena, "%s.%s", slot->name, exception->name);
+	rule->node = slot->node;
+	rule->tier = slot->tier;
+	rule->order = slot->order;
+	rule->action = slot->action;
+	rule->applied_to = slot->applied_to;
+	if (slot->action == DFW_ACTION_ALLOW) {
+		rule->from = with_operand(arena, &exception->from, slot->from.items);
+		rule->to = with_operand(arena, &exception->to, slot->from.items);
+		return rule;
+	}
+	if (rule->direction == RULE_IN || rule->direction == RULE_OUT)
+		rule->direction = opposite[rule->direction];
+	rule->log = rule->resolver = rule->limit_per_source = false;
+	rule->limit = rule->limit_seconds = rule->burst = rule->max_flows = 0;
+	return rule;
+}
+
+static void add_exceptions(struct resolver *resolver)
+{
+	const struct tier *forensics = find_forensics(resolver);
+	struct policy *policy = resolver->policy;
+	const struct tier built_in = *policy->first;
+
+	policy->first->rules = (typeof(built_in.rules)){};
+	list_for_each (slot, &built_in.rules) {
+		if (!strstr((*slot)->name, "forensics")) {
+			*list_push(&policy->arena, &policy->first->rules) = *slot;
+			continue;
+		}
+		for (size_t i = 0; forensics && i < forensics->rules.nr; i++)
+			if (!forensics->rules.items[i]->disabled && !resolver->parser->errors->nr)
+				*list_push(&policy->arena, &policy->first->rules) = make_exception(
+					&policy->arena, *slot, forensics->rules.items[i]);
+	}
+}
+
 void policy_resolve(struct parser *parser)
 {
 	struct policy *policy = parser->policy;
@@ -757,6 +877,7 @@ void policy_resolve(struct parser *parser)
 		resolve_assertion(&resolver, *assertion);
 	for (size_t i = 0; i < policy->first->rules.nr; i++)
 		resolve_rule(&resolver, policy->first->rules.items[i]);
+	add_exceptions(&resolver);
 	list_for_each (tier, &policy->tiers)
 		if (may_have_editor(*tier))
 			add_closing_rule(&resolver, *tier);

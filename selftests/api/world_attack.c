@@ -65,7 +65,7 @@ static const char *const editors_operations =
 static const char *const viewers_operations =
 	"cluster-status dfwd-status doctor drift flow-find host-counters host-flows host-rules "
 	"migrate-status policy-lint policy-suggest policy-test stage-report status sync-counters "
-	"sync-status machine-list machine-show "
+	"sync-status machine-list machine-show quarantine-list flow-spread "
 	"uplink-list uplink-stats vport-on vport-readiness monitored-vports";
 
 static struct arena texts;

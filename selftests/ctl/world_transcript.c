@@ -504,6 +504,7 @@ static void edit_vports(void)
 	command("bridge list");
 	command("status");
 	command("bridge open br0");
+	command("quarantine list");
 	command("unquarantine vm1");
 	CHECK(writes(VPORT_LIST, "[{\"name\": \"vm1\", \"dev\": \"tap1\", "
 				 "\"macs\": [\"02:00:00:00:77:01\"], \"ips\": [\"10.77.0.1\"]}]"));

@@ -92,6 +92,7 @@ static const struct example {
 	{"machine-del", "'name':'pc'"},
 	{"machine-apply", "'machines':[{'name':'pc','ips':['10.77.0.200'],'network':'other'}]"},
 	{"quarantine", "'name':'jump'"},
+	{"quarantine", "'name':'role=jump'"},
 	{"quarantine", "'name':'hv1'"},
 	{"unquarantine", "'name':'jump'"},
 	{"flow-kill", "'vport':'hv1'"},
@@ -400,6 +401,7 @@ static void test_policies(void)
 		set_up(&sites[2]);
 		CHECK(writes(POLICY_FILE, CLOSED));
 		CHECK(shows("policy apply --dry-run " POLICY_FILE, "risk of a lockout"));
+		CHECK(is_refused("quarantine role=jump"));
 		CHECK(is_refused("quarantine jump") && does("quarantine jump --force"));
 		CHECK(!logs_in(JUMP_VM) && does("unquarantine jump"));
 		settle();

@@ -110,6 +110,7 @@ static void check_block_and_quarantine(void)
 	CHECK(does("block fd77::61") && !reaches6(97, 1) && reaches6(98, 1));
 	CHECK(does("quarantine vm2") && !reaches(20, 2, 80) && !goes_on(&isolated));
 	CHECK(reaches(99, 2, 80) && !calls_out(2, 99) && goes_on(&other) && calls_out(1, 20));
+	CHECK(does("quarantine vm2 --strict") && !reaches(99, 2, 80) && reaches(99, 1, 80));
 	CHECK(dfwd_restarts() && fails("status", 1, LAGS));
 	CHECK(!reaches(97, 1, 80) && !reaches(20, 2, 80) && goes_on(&other));
 	CHECK(does("unblock 10.77.0.96/30 fd77::61") && reaches(97, 1, 80) && reaches6(97, 1));

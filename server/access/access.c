@@ -299,7 +299,7 @@ static size_t vports_for_page(const struct operation *row, const json_t *argumen
 	if (row != OPERATION(vport_list) ||
 	    record_decode(vport_list_arguments, arguments, &arena, &page) < 0)
 		return 0;
-	if (page.match || page.on || page.most <= 0 || page.skip < 0 ||
+	if (page.match || page.select.nr || page.on || page.most <= 0 || page.skip < 0 ||
 	    page.skip > INT32_MAX - page.most)
 		return 0;
 	return (size_t)(page.skip + page.most);

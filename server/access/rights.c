@@ -30,6 +30,7 @@ static const struct right rights[] = {
 	{.operation = "rules", .editor = true},
 	{.operation = "trace", .editor = true, .needed = "from to sender receiver"},
 	{.operation = "flow-find"},
+	{.operation = "flow-spread"},
 
 	/* Vports. Only an operator gives out devices, addresses, profiles and modes. */
 	{.operation = "vport-list", .editor = true},
@@ -42,6 +43,7 @@ static const struct right rights[] = {
 	{.operation = "vm-forget"},
 	{.operation = "quarantine", .editor = true},
 	{.operation = "unquarantine"},
+	{.operation = "quarantine-list"},
 	{.operation = "vport-on"},
 	{.operation = "vport-add"},
 	{.operation = "vport-apply"},

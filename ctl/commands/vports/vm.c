@@ -40,6 +40,7 @@ static const struct option_spec list_options[] = {
 
 const struct command vm_list_command = {
 	.name = "vm list",
+	.argument = SELECTOR_ARGUMENT(.optional = true),
 	OPTIONS(list_options),
 	.operation = "vm-list",
 	.run = run_print_vms,

@@ -262,7 +262,7 @@ static void vport_command_free(struct vport_command *command)
 
 static bool selects_many(const struct invocation *call)
 {
-	return call->nr_arguments > 1 || strchr(given_argument(call), '=');
+	return call->nr_arguments > 1 || !vm_selector_is_name(given_argument(call));
 }
 
 /* Prints the notes on one vport. Fails unless its device is filtered or absent. */
@@ -405,13 +405,6 @@ static enum exit_status run_vport_add(const struct invocation *call)
 	return change_vport(&command);
 }
 
-static const char *check_selection(const char *value)
-{
-	if (strchr(value, '='))
-		return check_tag(value);
-	return check_vm_or_nic(value);
-}
-
 /* Runs vm-set with the same change for each argument of the command. Sets *results to the list of
  * the vports' results. */
 static enum exit_status change_vms(const struct invocation *call, struct arena *arena,
@@ -420,6 +413,7 @@ static enum exit_status change_vms(const struct invocation *call, struct arena *
 	_cleanup_json_ json_t *result = NULL;
 	struct string_map lagging;
 	enum exit_status status;
+	size_t selected;
 
 	for (size_t i = 0; call->nr_arguments > 1 && i < call->nr_arguments; i++) {
 		request.change.name = call->arguments[i];
@@ -432,6 +426,9 @@ static enum exit_status change_vms(const struct invocation *call, struct arena *
 	*results = json_incref(json_object_get(result, "vports"));
 	record_decode(string_map, json_object_get(result, "lagging"), arena, &lagging);
 	vport_print_lagging(&lagging);
+	selected = (size_t)json_number(result, "selected");
+	if (selected && !call->json)
+		printf("%zu VM%s selected\n", selected, plural(selected));
 	return status;
 }
 
@@ -616,13 +613,6 @@ RESULT_PRINTER(vport_del, print_deleted_vport);
 	 .completion = COMPLETE_##completes,                                                       \
 	 use##_##shape(kind, needed)},
 
-#define VPORTS_ARGUMENT                                           \
-	{.name = "NAME",                                          \
-	 .help = "a VM or a vport, or K=V for all with this tag", \
-	 .check = check_selection,                                \
-	 .completion = COMPLETE_VPORT,                            \
-	 .repeats = true}
-
 #define CONFIRM_OPTION                                                                      \
 	DURATION_OPTION("--confirm", "DURATION",                                            \
 			"return to monitor mode unless `vport confirm` comes in this time " \
@@ -694,7 +684,7 @@ const struct command vport_add_command = {
 
 const struct command vport_set_command = {
 	.name = "vport set",
-	.argument = VPORTS_ARGUMENT,
+	.argument = SELECTOR_ARGUMENT(),
 	OPTIONS(vport_set_options),
 	.details =
 		"Only the given options change. Lists such as --mac, --ip and --tag replace "
@@ -748,7 +738,7 @@ static const struct option_spec vport_confirm_options[] = {VM_BASE_OPTION};
 
 const struct command vport_confirm_command = {
 	.name = "vport confirm",
-	.argument = VPORTS_ARGUMENT,
+	.argument = SELECTOR_ARGUMENT(),
 	OPTIONS(vport_confirm_options),
 	.details =
 		"A host's vport needs this when it is added or its mode or device changes, and any "

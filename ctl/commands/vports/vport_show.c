@@ -295,6 +295,7 @@ static const struct option_spec vport_list_options[] = {
 
 const struct command vport_list_command = {
 	.name = "vport list",
+	.argument = SELECTOR_ARGUMENT(.optional = true),
 	OPTIONS(vport_list_options),
 	.details = "STATES in dfwctl-vport(8) explains the column STATE. VLAN-TAG is the outer tag "
 		   "of the vport's mirrored and inspected packets.",

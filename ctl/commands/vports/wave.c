@@ -1,13 +1,11 @@
 // SPDX-License-Identifier: GPL-2.0
 /* The commands that announce, list and end the waves in which machines outside move in. */
-#include <fnmatch.h>
-
 #include "ctl/cli/client.h"
 #include "ctl/cli/columns.h"
 #include "ctl/cli/options.h"
 #include "ctl/cli/output.h"
 #include "ctl/commands/vports/machine.h"
-#include "policy/tag_values.h"
+#include "libdfw/model/vports/vm.h"
 
 #define WAVE_ARGUMENT(...) \
 	{.name = "WAVE", .help = "the name of the wave", .check = check_utf8, __VA_ARGS__}
@@ -77,32 +75,12 @@ static enum exit_status apply_wave(struct wave_job *job, const char *outcome)
 
 /* ---- wave add -------------------------------------------------------------------------------- */
 
-static bool has_tag(const struct machine *machine, const char *key, const char *pattern)
-{
-	const char *whole = string_map_get(&machine->tags, key);
-	char value[TAG_VALUE_BYTES];
-
-	for (const char *rest = string_or(whole, ""); tag_next_value(&rest, value);)
-		if (fnmatch(pattern, value, 0) == 0)
-			return true;
-	return false;
-}
-
-/* A selector is a pattern for names, or tags between commas that must all be there. */
 static bool is_selected(const struct machine *machine, const char *selector)
 {
-	_cleanup_arena_ struct arena arena = {};
+	const char *plain = machine_plain_name(selector);
 
-	if (!strchr(selector, '='))
-		return fnmatch(machine_plain_name(selector), machine->name, 0) == 0;
-	for (char *rest = arena_strdup(&arena, selector); rest;) {
-		char *value = strsep(&rest, ",");
-		const char *key = strsep(&value, "=");
-
-		if (!has_tag(machine, key, string_or(value, "*")))
-			return false;
-	}
-	return true;
+	return vm_selectors_match(&(struct string_list){LIST_ITEMS(&plain, 1)},
+				  &(struct vm_nic){.vport = machine->name}, &machine->tags);
 }
 
 static enum exit_status run_wave_add(const struct invocation *call)
@@ -136,11 +114,7 @@ static enum exit_status run_wave_add(const struct invocation *call)
 const struct command wave_add_command = {
 	.name = "wave add",
 	.argument = WAVE_ARGUMENT(),
-	.more = {.name = "MACHINE",
-		 .help = "a machine outside, a pattern such as 'shop-*', or tags such as "
-			 "app=shop,env=test",
-		 .check = check_utf8,
-		 .repeats = true},
+	.more = SELECTOR_ARGUMENT(),
 	OPTIONS(wave_options),
 	.help = "announce machines outside that will move in",
 	.details = "A VM with one of their MACs is then that machine, with its tags, its addresses "

@@ -277,12 +277,22 @@ static bool doubt_closes(const struct policy *policy, const struct policy_vport 
 	return guest_escapes_denial(policy, &stranger, vport);
 }
 
+/* Gives the vport the rules of a quarantine, without the operator's exceptions. */
+static void close_vport(struct policy_vport *vport)
+{
+	static const struct policy_tag closed = {POLICY_QUARANTINE, "closed"};
+	static const struct policy_tag strict = {POLICY_QUARANTINE, QUARANTINE_STRICT};
+	const char *own = tags_get(vport->tags, vport->nr_tags, POLICY_QUARANTINE);
+
+	vport->tags = begins_with(own, QUARANTINE_STRICT) ? &strict : &closed;
+	vport->nr_tags = 1;
+}
+
 /* Resolves the conflicts in a list of candidates. All addresses of a vport are ambiguous if its
  * liveness is below `least`, which thus decides whether stopped VMs keep theirs. */
 static int resolve_listing(struct listing *listing, const struct policy *policy,
 			   enum liveness least)
 {
-	static const struct policy_tag quarantine = {POLICY_QUARANTINE, "yes"};
 	size_t nr_prefixes = 0, nr_ambiguous = 0, most_ambiguous = 0, capacity;
 	struct policy_prefix *prefixes;
 	struct space_address *ambiguous;
@@ -318,10 +328,8 @@ static int resolve_listing(struct listing *listing, const struct policy *policy,
 	}
 	r = claims_resolve(policy, listing->candidates, listing->nr, ambiguous, &nr_ambiguous);
 	for (size_t i = 0; i < listing->nr; i++)
-		if (listing->candidates[i].blocked && !listing->candidates[i].remote) {
-			listing->vports[i].tags = &quarantine;
-			listing->vports[i].nr_tags = 1;
-		}
+		if (listing->candidates[i].blocked && !listing->candidates[i].remote)
+			close_vport(&listing->vports[i]);
 	if (r >= 0 && nr_prefixes)
 		r = resolve_prefixes(listing, prefixes);
 	if (r >= 0)

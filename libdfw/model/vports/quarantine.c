@@ -4,22 +4,29 @@
 #include <time.h>
 
 #include "common/base/utf8.h"
+#include "common/base/json.h"
 #include "common/base/uuid.h"
 #include "libdfw/model/valid_names.h"
 #include "libdfw/model/vports/quarantine.h"
+#include "libdfw/model/vports/vm_selector.h"
 #include "policy/followed.h"
 
 RECORD_DEFINE(quarantine, QUARANTINE_FIELDS);
 
-struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic)
+const char *quarantine_new_id(struct arena *arena)
 {
 	uint8_t uuid[16];
 
 	/* For so few bytes it only waits, and never fails. */
 	if (TEMP_FAILURE_RETRY(getrandom(uuid, sizeof(uuid), 0)) != sizeof(uuid))
 		abort();
+	return uuid_format(uuid, arena_alloc(arena, UUID_TEXT_LEN));
+}
+
+struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic)
+{
 	return (struct quarantine){
-		.id = uuid_format(uuid, arena_alloc(arena, UUID_TEXT_LEN)),
+		.id = quarantine_new_id(arena),
 		.vport = nic->vport,
 		/* Hosts of 0.8 would refuse the entry for a dot. */
 		.vm = vm_name_without_dots(arena, nic->vm),
@@ -43,7 +50,8 @@ bool quarantine_valid(const struct quarantine *quarantine)
 		return false;
 	return vm_id_valid(quarantine->vm_id) && is_short_text(quarantine->vm_id) &&
 	       is_short_text(quarantine->nic) && is_short_text(quarantine->reason) &&
-	       is_short_text(quarantine->editor) && is_short_text(quarantine->vport);
+	       is_short_text(quarantine->editor) && is_short_text(quarantine->vport) &&
+	       is_short_text(quarantine->incident) && is_short_text(quarantine->batch);
 }
 
 bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic *nic)
@@ -58,14 +66,42 @@ bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic 
 	return begins_with(quarantine->vm_id, VM_MANUAL) || begins_with(nic->vm_id, VM_MANUAL);
 }
 
+static bool outranks(const struct quarantine *one, const struct quarantine *other)
+{
+	if (one->strict != other->strict)
+		return one->strict;
+	return one->began >= other->began;
+}
+
 struct quarantine *quarantine_find(const struct quarantine_list *list, const struct vm_nic *nic)
 {
-	struct quarantine *newest = NULL;
+	struct quarantine *best = NULL;
 
 	list_for_each (one, list)
-		if (quarantine_covers(one, nic) && (!newest || one->began >= newest->began))
-			newest = one;
-	return newest;
+		if (quarantine_covers(one, nic) && (!best || outranks(one, best)))
+			best = one;
+	return best;
+}
+
+const char *quarantine_at_peers(const struct quarantine_list *list, const struct vm_nic *nic)
+{
+	const char *value = nullptr;
+
+	list_for_each (one, list) {
+		if (one->editor || one->untrusted || !quarantine_covers(one, nic))
+			continue;
+		if (one->strict)
+			return QUARANTINE_STRICT;
+		value = QUARANTINE_USUAL;
+	}
+	return value;
+}
+
+bool quarantine_request_selects(const json_t *request)
+{
+	return !vm_selector_is_name(json_text_or(request, "name", "")) ||
+	       json_array_size(json_object_get(request, "more")) > 0 ||
+	       json_text(request, "incident") || json_is_true(json_object_get(request, "strict"));
 }
 
 bool quarantine_tag_lasts(const char *tag)
@@ -75,7 +111,7 @@ bool quarantine_tag_lasts(const char *tag)
 
 const char *quarantine_tag_reason(const char *tag)
 {
-	if (!begins_with(tag, "yes: "))
+	if (!begins_with(tag, QUARANTINE_USUAL ": ") && !begins_with(tag, QUARANTINE_STRICT ": "))
 		return NULL;
-	return tag + strlen("yes: ");
+	return strchr(tag, ' ') + 1;
 }

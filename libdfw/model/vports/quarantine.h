@@ -24,6 +24,11 @@
 	F(optional_string, nic, OPERATOR, "the id of the only NIC that it covers",              \
 	  .omit_empty = true)                                                                   \
 	F(optional_string, reason, OPERATOR, "why it began", .omit_empty = true)                \
+	F(optional_string, incident, OPERATOR, "the name of its incident", .omit_empty = true)  \
+	F(boolean, strict, OPERATOR, "it has no exceptions", .omit_empty = true)                \
+	F(boolean, untrusted, OPERATOR, "no operator host has begun it", .omit_empty = true)    \
+	F(optional_string, batch, OPERATOR, "the key of an entry that it shares with others",   \
+	  .omit_empty = true)                                                                   \
 	F(optional_string, editor, OPERATOR, "the editor who began it", .omit_empty = true)     \
 	F(optional_string, host, OPERATOR, "the VM's host at that time", .omit_empty = true)    \
 	F(u32, began, OPERATOR, "in seconds since 1970")                                        \
@@ -32,14 +37,23 @@
 	F(boolean, logged, OPERATOR, "only in dfwd: the cluster log has it", .omit_empty = true)
 RECORD_DECLARE(quarantine, QUARANTINE_FIELDS);
 
+/* Returns a random id for a quarantine or a batch. */
+const char *quarantine_new_id(struct arena *arena);
 /* Returns a new quarantine of the NIC's VM. It points into `nic` and the arena. */
 struct quarantine quarantine_new(struct arena *arena, const struct vm_nic *nic);
 /* Checks the texts of a quarantine that another host has sent. */
 bool quarantine_valid(const struct quarantine *quarantine);
 /* Whether the quarantine is in force for this NIC. */
 bool quarantine_covers(const struct quarantine *quarantine, const struct vm_nic *nic);
-/* Returns the newest quarantine that covers the NIC, or NULL. */
+/* Returns the newest of the strictest quarantines that cover the NIC, or NULL. */
 struct quarantine *quarantine_find(const struct quarantine_list *list, const struct vm_nic *nic);
+/* Returns the value of the tag POLICY_HELD for another host's NIC, or NULL. Only an operator may
+ * take an address away from other VMs. */
+const char *quarantine_at_peers(const struct quarantine_list *list, const struct vm_nic *nic);
+
+/* Whether a request to begin or end quarantines is about a selection or an incident. The host that
+ * gets it then decides for all VMs, whereas a single VM's own host decides first. */
+bool quarantine_request_selects(const json_t *request);
 
 /* Whether a value of the tag POLICY_QUARANTINE, or NULL, is one that only `unquarantine` ends. */
 bool quarantine_tag_lasts(const char *tag);

@@ -10,6 +10,7 @@
 #include "common/base/log.h"
 #include "libdfw/model/vports/machines.h"
 #include "common/base/sorted.h"
+#include "libdfw/model/vports/quarantine.h"
 #include "libdfw/model/vports/vm.h"
 #include "libdfw/model/vports/vport.h"
 #include "policy/followed.h"
@@ -158,22 +159,22 @@ static struct remote_vport *remote_vport_new(json_t *json, const char *text,
 	const size_t space_bytes = spec->nr_spaces * sizeof(*spec->spaces);
 	const size_t network_bytes = spec->nr_networks * sizeof(*spec->networks);
 	const size_t nr_keys = nr_claims(&head.vport);
+	const size_t nr_tags = json_object_size(tags) + 1; /* with room for POLICY_HELD */
 	struct policy_tag *tag;
 	const char *key;
 	char *end;
 
 	new = must_have(malloc(sizeof(*new) + nr_keys * sizeof(*new->keys) + address_bytes +
-			       prefix_bytes + space_bytes + network_bytes +
-			       json_object_size(tags) * sizeof(*tag) +
+			       prefix_bytes + space_bytes + network_bytes + nr_tags * sizeof(*tag) +
 			       vport_text_bytes(texts, ARRAY_SIZE(texts), tags)));
 	head.vport.tags = tag = (struct policy_tag *)(new->keys + nr_keys);
-	end = (char *)(tag + json_object_size(tags));
+	end = (char *)(tag + nr_tags);
 	head.vport.addresses = append_vport_bytes(&end, spec->addresses, address_bytes);
 	head.vport.prefixes = append_vport_bytes(&end, spec->prefixes, prefix_bytes);
 	head.vport.spaces = append_vport_bytes(&end, spec->spaces, space_bytes);
 	head.vport.networks = append_vport_bytes(&end, spec->networks, network_bytes);
 	json_object_foreach (tags, key, value) {
-		if (!json_is_string(value) ||
+		if (!json_is_string(value) || streq(key, POLICY_HELD) ||
 		    (!spec_is_host(spec) && strcmp(key, POLICY_HOST) == 0))
 			continue;
 		tag[head.vport.nr_tags].key = append_vport_text(&end, key);
@@ -184,6 +185,25 @@ static struct remote_vport *remote_vport_new(json_t *json, const char *text,
 	*new = head;
 	claims_of_vport(&new->vport, new->uuid, new, new->keys);
 	return new;
+}
+
+/* Sets or removes the tag POLICY_HELD, which is the last. Returns whether that is a change. */
+static bool hold_vport(const struct remote_vports *remote, struct remote_vport *vport)
+{
+	struct policy_tag *tags = (struct policy_tag *)vport->vport.tags;
+	const char *before = tags_get(tags, vport->vport.nr_tags, POLICY_HELD), *value = nullptr;
+
+	if (remote->quarantines && remote->quarantines->nr && !vport->is_host) {
+		_cleanup_arena_ struct arena arena = {};
+		const struct vm_nic nic = remote_vport_nic(&arena, vport);
+
+		value = quarantine_at_peers(remote->quarantines, &nic);
+	}
+	if (before)
+		vport->vport.nr_tags--;
+	if (value)
+		tags[vport->vport.nr_tags++] = (struct policy_tag){POLICY_HELD, value};
+	return !streq(before, value);
 }
 
 /* Whether the address is one of the vport's configured, unshared addresses. */
@@ -255,6 +275,19 @@ void remote_vport_note(struct remote_vports *remote, const struct remote_vport *
 
 	if (remote->tracks_changes)
 		string_set_add(&remote->unresolved, uuid_format(vport->uuid, uuid));
+}
+
+bool remote_vports_hold(struct remote_vports *remote)
+{
+	bool has_changed = false;
+
+	for (size_t i = 0; i < remote->nr; i++) {
+		if (!hold_vport(remote, remote->list[i]))
+			continue;
+		remote_vport_note(remote, remote->list[i]);
+		has_changed = true;
+	}
+	return has_changed;
 }
 
 void remote_vports_track(struct remote_vports *remote, bool tracks_changes)
@@ -350,6 +383,7 @@ static bool put_remote_vport(struct remote_vports *remote, json_t *json, size_t 
 		out_of_memory();
 	spec_derive_spaces(spec, json_text(json, "host"));
 	vport = remote_vport_new(json, text, spec);
+	hold_vport(remote, vport);
 	set_stamp(remote, vport, stamp);
 	note_fresh(vport, remote_vports_find(remote, uuid), remote->fresh_ns);
 	claim_index_add(&remote->index, vport->keys, nr_claims(&vport->vport));

@@ -16,6 +16,7 @@
 
 struct arena;
 struct machine_set;
+struct quarantine_list;
 struct vport_spec;
 
 /* How long a vport without a device keeps its addresses in the policy's groups. A VM that migrates
@@ -98,6 +99,8 @@ struct remote_vports {
 	struct claim_index index;
 	/* The machines outside, or NULL. Their changes are noted in `unresolved`, too. */
 	struct machine_set *machines;
+	/* dfwd's quarantines, or NULL. They alone decide which vports have the tag POLICY_HELD. */
+	const struct quarantine_list *quarantines;
 	bool unknown; /* the saved list was damaged, so any address may belong to a missing vport */
 	/* The uuids whose changes have not reached the kernel yet. Unless `tracks_changes`, any
 	 * other vport may have changed too. */
@@ -117,6 +120,8 @@ int remote_vports_put(struct remote_vports *remote, const json_t *vports);
 bool remote_vports_drop(struct remote_vports *remote, const uint8_t uuid[16]);
 /* Notes that a change of the vport has yet to reach the kernel. */
 void remote_vport_note(struct remote_vports *remote, const struct remote_vport *vport);
+/* Brings the tags POLICY_HELD in line with the quarantines. Returns whether any has changed. */
+bool remote_vports_hold(struct remote_vports *remote);
 /* Empties `unresolved`, and sets `tracks_changes`. */
 void remote_vports_track(struct remote_vports *remote, bool tracks_changes);
 /* Returns the index of the first vport that does not sort before the uuid. */

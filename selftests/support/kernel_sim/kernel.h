@@ -35,7 +35,7 @@
 
 #define PAGE	     4096UL
 #define MAX_KERNELS  8 /* that a test may make */
-#define MAX_DEVICES  96
+#define MAX_DEVICES  128
 #define MAX_ATTACHED 256
 #define CPUS	     1 /* CPUs that run programs; per-CPU maps have space for all CPUs */
 

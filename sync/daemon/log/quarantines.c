@@ -2,6 +2,8 @@
 /* Keeps the quarantines of VMs in the cluster log, and exchanges them with dfwd. */
 #include "common/base/hash.h"
 #include "common/base/log.h"
+#include "libdfw/model/vports/settings.h"
+#include "ops/vports/inventory_sync.h"
 #include "sync/daemon/control.h"
 #include "sync/daemon/daemon.h"
 #include "sync/daemon/vports/vport_text.h"
@@ -9,6 +11,26 @@
 #define SUBMITTED_MAX 12  /* in one request, which must fit QUERY_BYTES */
 #define SUBMIT_MS     250 /* the least time between two such requests of a host */
 #define RETRY_MS      5000
+
+/* The content of an entry for several quarantines. It lists those that have not ended. */
+#define QUARANTINE_BATCH_FIELDS(F) F(quarantine_list, members, OPERATOR, "", .required = true)
+RECORD_DECLARE(quarantine_batch, QUARANTINE_BATCH_FIELDS);
+RECORD_DEFINE(quarantine_batch, QUARANTINE_BATCH_FIELDS);
+
+static void read_batch(struct quarantine_log *log, const struct log_entry *entry)
+{
+	const char *key = arena_strdup(&log->arena, entry->key);
+	struct quarantine_batch batch;
+
+	if (record_decode(quarantine_batch, entry->content, &log->arena, &batch) < 0)
+		return;
+	*list_push(&log->arena, &log->logged.ended) = key;
+	list_for_each (one, &batch.members) {
+		one->batch = key;
+		if (quarantine_valid(one))
+			*list_push(&log->arena, &log->logged.active) = *one;
+	}
+}
 
 /* Brings `logged` up to date, which invalidates pointers into it. */
 static void quarantine_log_read(struct syncd *d)
@@ -35,8 +57,10 @@ static void quarantine_log_read(struct syncd *d)
 		if (!entry->content)
 			*list_push(&log->arena, &log->logged.ended) =
 				arena_strdup(&log->arena, entry->key);
+		else if (json_object_get(entry->content, "members"))
+			read_batch(log, entry);
 		else if (record_decode(quarantine, entry->content, &log->arena, &one) == 0 &&
-			 quarantine_valid(&one) && streq(one.id, entry->key))
+			 quarantine_valid(&one) && streq(one.id, entry->key) && !one.batch)
 			*list_push(&log->arena, &log->logged.active) = one;
 	}
 }
@@ -100,42 +124,167 @@ static bool plain_host_may(struct syncd *d, uint32_t host, const struct quaranti
 	return has_vm_alone(d, host, change);
 }
 
-/* Logs the beginning or end of a quarantine for `host`, if that has the right. Returns whether the
- * log has it now. This must be an operator host. */
-static bool quarantine_log_append(struct syncd *d, uint32_t host, const struct quarantine *change)
-{
-	const struct log_entry *entry =
-		dict_get(cluster_log_records(d, QUARANTINE_KIND), change->id);
-	const bool is_operator = signatures_operator(d, host);
-	struct quarantine logged = *change;
-	char name[WIRE_TEXT_LEN];
-	json_t *content = NULL;
+struct logged_by_id {
+	DICT_OF(const struct quarantine);
+};
 
-	if (entry && (!entry->content || !change->ended))
+/* Changes of dfwd or of another host, on their way into the log. This must be an operator host. */
+struct appending {
+	struct syncd *d;
+	uint32_t host; /* their author */
+	bool is_operator;
+	struct arena arena;
+	struct logged_by_id active;
+	struct string_set refused; /* the ids of VMs whose beginnings are not logged */
+};
+
+static void appending_free(struct appending *job)
+{
+	dict_clear(&job->active);
+	dict_clear(&job->refused);
+	arena_free(&job->arena);
+}
+
+static bool may_append(const struct appending *job, const struct quarantine *change)
+{
+	if (!quarantine_valid(change) || !cluster_log_may_record(job->d))
+		return false;
+	return job->is_operator || plain_host_may(job->d, job->host, change);
+}
+
+static struct quarantine logged_form(struct appending *job, struct quarantine change)
+{
+	if (!job->is_operator || !change.host)
+		change.host = cluster_host_name(job->d, job->host,
+						arena_alloc(&job->arena, WIRE_TEXT_LEN));
+	change.untrusted |= !job->is_operator;
+	change.logged = false;
+	change.batch = nullptr;
+	return change;
+}
+
+/* Without members, it deletes the record. */
+static bool append_batch(struct syncd *d, const char *key, const struct quarantine_batch *batch)
+{
+	json_t *content = batch->members.nr ? record_encode(quarantine_batch, batch) : nullptr;
+
+	return cluster_log_append(d, QUARANTINE_KIND, key, NULL, content) == 0;
+}
+
+/* Returns whether the log has the beginning now. */
+static bool append_beginning(struct appending *job, const struct quarantine *change)
+{
+	const struct entry_dict *records = cluster_log_records(job->d, QUARANTINE_KIND);
+	const struct quarantine *present = dict_get(&job->active, change->id);
+	const struct quarantine logged = logged_form(job, *change);
+	const bool gains_trust = present && present->untrusted && !logged.untrusted;
+
+	if ((present || dict_has(records, change->id)) && !gains_trust)
 		return true;
-	if (!quarantine_valid(change) || !cluster_log_may_record(d))
+	return may_append(job, change) &&
+	       cluster_log_append(job->d, QUARANTINE_KIND, change->id, NULL,
+				  record_encode(quarantine, &logged)) == 0;
+}
+
+struct old_host_search {
+	struct syncd *d;
+	bool has_old_host;
+};
+
+/* Release 0.9 knows neither large objects nor batches. */
+static void note_old_host(void *data, const struct member_record *member)
+{
+	struct old_host_search *search = data;
+	struct host_info info;
+
+	if (member->state == MEMBER_LEFT || signatures_revoked(search->d, member->host))
+		return;
+	if (sync_host_info(search->d->cluster.sync, member->host, &info) < 0 ||
+	    !info.takes_large_objects)
+		search->has_old_host = true;
+}
+
+static bool may_write_batches(const struct appending *job)
+{
+	struct old_host_search search = {.d = job->d};
+
+	if (job->host != job->d->cluster.host)
 		return false;
-	if (!is_operator && !plain_host_may(d, host, change))
-		return false;
-	if (!is_operator || !logged.host)
-		logged.host = cluster_host_name(d, host, name);
-	logged.logged = false;
-	if (!change->ended)
-		content = record_encode(quarantine, &logged);
-	return cluster_log_append(d, QUARANTINE_KIND, change->id, NULL, content) == 0;
+	sync_each_member(job->d->cluster.sync, note_old_host, &search);
+	return !search.has_old_host;
+}
+
+struct batches {
+	DICT_OF(struct quarantine_batch);
+};
+
+static void append_beginnings(struct appending *job, const struct quarantine_list *changes)
+{
+	const bool has_batches = may_write_batches(job);
+	_cleanup_dict_ struct batches batches = {};
+
+	list_for_each (change, changes) {
+		if (change->ended)
+			continue;
+		if (has_batches && change->batch && !dict_has(&job->active, change->id) &&
+		    may_append(job, change)) {
+			struct quarantine_batch *batch = dict_ensure(&batches, change->batch, free);
+
+			*list_push(&job->arena, &batch->members) = logged_form(job, *change);
+		} else if (!append_beginning(job, change)) {
+			string_set_add(&job->refused, change->vm_id);
+		}
+	}
+	dict_for_each (batch, &batches) {
+		if (dict_has(cluster_log_records(job->d, QUARANTINE_KIND), dict_key(batch)) ||
+		    append_batch(job->d, dict_key(batch), batch))
+			continue;
+		list_for_each (member, &batch->members)
+			string_set_add(&job->refused, member->vm_id);
+	}
+}
+
+/* A batch is written again, without the members that have ended. */
+static void append_ends(struct appending *job, const struct quarantine_list *changes)
+{
+	_cleanup_dict_ struct string_set ended = {};
+	_cleanup_dict_ struct batches batches = {};
+
+	list_for_each (change, changes) {
+		const struct quarantine *present = dict_get(&job->active, change->id);
+		const struct entry_dict *records = cluster_log_records(job->d, QUARANTINE_KIND);
+		const struct log_entry *entry = dict_get(records, change->id);
+
+		if (!change->ended || dict_has(&job->refused, change->vm_id) ||
+		    !may_append(job, change))
+			continue;
+		if (present && present->batch) {
+			dict_ensure(&batches, present->batch, free);
+			string_set_add(&ended, change->id);
+		} else if (entry ? entry->content != nullptr : !dict_has(records, change->batch)) {
+			cluster_log_append(job->d, QUARANTINE_KIND, change->id, NULL, NULL);
+		}
+	}
+	list_for_each (one, &job->d->quarantines.logged.active) {
+		struct quarantine_batch *batch = dict_get(&batches, one->batch);
+
+		if (batch && !dict_has(&ended, one->id))
+			*list_push(&job->arena, &batch->members) = *one;
+	}
+	dict_for_each (batch, &batches)
+		append_batch(job->d, dict_key(batch), batch);
 }
 
 /* Beginnings come first. A new reason is a beginning and an end, and must leave no gap. */
 static void append_changes(struct syncd *d, uint32_t host, const struct quarantine_list *changes)
 {
-	_cleanup_dict_ struct string_set refused = {};
+	_cleanup_(appending_free) struct appending job = {
+		.d = d, .host = host, .is_operator = signatures_operator(d, host)};
 
-	list_for_each (change, changes)
-		if (!change->ended && !quarantine_log_append(d, host, change))
-			string_set_add(&refused, change->vm_id);
-	list_for_each (change, changes)
-		if (change->ended && !dict_has(&refused, change->vm_id))
-			quarantine_log_append(d, host, change);
+	list_for_each (one, &d->quarantines.logged.active)
+		dict_put(&job.active, one->id, one);
+	append_beginnings(&job, changes);
+	append_ends(&job, changes);
 }
 
 static int take_submission(struct syncd *d, struct control_call *call, struct arena *arena,
@@ -267,6 +416,32 @@ static int note_change(struct syncd *d, struct control_call *call, struct arena 
 	return 0;
 }
 SYNCD_SERVES(link_quarantined, note_change);
+
+/* The fact lists ids of quarantines, each after '+' if it has begun, or '-' if it has ended. */
+static int await_quarantines(struct syncd *d, struct control_call *call, struct arena *arena,
+			     const struct awaited_fact *awaited)
+{
+	const struct quarantine_log *log = &d->quarantines;
+	const struct string_list ids = list_items(arena, awaited->fact);
+	_cleanup_dict_ struct string_set active = {};
+	struct fact_progress progress = {};
+
+	quarantine_log_read(d);
+	list_for_each (one, &log->logged.active)
+		string_set_add(&active, one->id);
+	list_for_each (id, &ids)
+		if (list_is_change(*id) && dict_has(&active, *id + 1) != (**id == '+'))
+			progress.pending = true;
+	if (progress.pending && call->request->from && !call->request->untrusted)
+		sync_log_expect(d->cluster.sync, cluster_host_find(d, call->request->from));
+	if (!dfwd_connected(d))
+		return fail_quietly(-EIO, "its dfwd does not run");
+	progress.pending |= !log->is_told || log->is_telling;
+	loop_wake(&d->loop, d->loop.now_ms);
+	control_result(quarantine_await, call, &progress);
+	return 0;
+}
+SYNCD_SERVES(quarantine_await, await_quarantines);
 
 void quarantine_log_turn(struct syncd *d)
 {
