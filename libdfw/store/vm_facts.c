@@ -104,6 +104,7 @@ struct vm_write {
 	const struct recorded_nic *before; /* may be NULL */
 	struct vm_facts found;
 	struct string_map values; /* to be written; NULL removes a key */
+	bool is_command;
 };
 
 static void write_value(struct vm_write *write, const char *prefix, const char *key,
@@ -121,15 +122,26 @@ static void write_clearing(struct vm_write *write, const char *prefix)
 		arena_printf(write->arena, FACT_CLEARS "%s", prefix);
 }
 
+/* A command may undo a change of another host whose fact has yet to arrive. */
+static void write_change(struct vm_write *write, const char *prefix, const char *key,
+			 const char *value)
+{
+	if (write->is_command)
+		*list_push(write->arena, &write->values) = (struct string_entry){
+			arena_printf(write->arena, "%s%s", prefix, key), value};
+	else
+		write_value(write, prefix, key, value);
+}
+
 static void write_differences(struct vm_write *write, const char *prefix,
 			      const struct string_map *before, const struct string_map *after)
 {
 	list_for_each (setting, before)
 		if (!string_map_get(after, setting->key))
-			write_value(write, prefix, setting->key, NULL);
+			write_change(write, prefix, setting->key, NULL);
 	list_for_each (setting, after)
 		if (!streq(string_map_get(before, setting->key), setting->value))
-			write_value(write, prefix, setting->key, setting->value);
+			write_change(write, prefix, setting->key, setting->value);
 }
 
 static void write_whole_layer(struct vm_write *write, const char *prefix,
@@ -312,7 +324,8 @@ void vm_facts_write(struct fact_writer *writer, const struct vport_spec *before,
 		    const struct vport_spec *spec, enum vm_facts_source source, bool plain)
 {
 	_cleanup_arena_ struct arena arena = {};
-	struct vm_write write = {.writer = writer, .arena = &arena};
+	struct vm_write write = {
+		.writer = writer, .arena = &arena, .is_command = source == FROM_COMMAND};
 	struct recorded_nic previous;
 	const char *bound, *key;
 

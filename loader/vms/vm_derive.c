@@ -237,6 +237,9 @@ void vm_derive_adopt(struct fact_writer *writer, const json_t *entry, const stru
 		return;
 	if (!vm_facts_are_behind(&arena, &found, &nic))
 		return;
+	/* The facts of a live host are on their way, and its vport may lack some of ours. */
+	if (found.ids.nr && !entry_has(entry, "lost"))
+		return;
 	if (plain && is_also_elsewhere(writer->db, &arena, &nic, json_text(entry, "host")))
 		return;
 	vm_facts_write(writer, NULL, spec, FROM_VPORT, plain);
