@@ -451,12 +451,23 @@ static int keep_new_device(struct vport_editor *editor, struct vport *vport,
 }
 
 /* Hands the next specs to their vports, whose rules are active, and saves them. */
+/* A VM has not given up the addresses that its former NIC took with it, see holdings.h. */
+static void forget_former_nic(struct vport *vport, const struct vport_spec *next)
+{
+	if (!vport->spec->nr_macs || spec_takes_mac(next, vport->spec->macs[0].bytes))
+		return;
+	for (size_t i = 0; i < ARRAY_SIZE(vport->kept); i++)
+		if (!spec_has(next, &vport->kept[i].address))
+			vport->kept[i] = (struct kept_address){};
+}
+
 static int keep_changes(struct vport_editor *editor, struct spec_changes *changes,
 			struct db_transaction *transaction)
 {
 	int r;
 
 	list_for_each (change, changes) {
+		forget_former_nic(change->vport, change->spec);
 		spec_free(change->vport->spec);
 		change->vport->spec = TAKE_PTR(change->spec);
 		change->vport->lookups.spec_changed = true;

@@ -4,6 +4,7 @@
 #include "common/base/addr.h"
 #include "common/base/clock.h"
 #include "libdfw/model/vports/packed_tags.h"
+#include "libdfw/model/vports/vm_identity.h"
 #include "libdfw/store/vm_facts.h"
 #include "libdfw/store/vports.h"
 #include "loader/outside/arrivals.h"
@@ -310,17 +311,28 @@ static void derive_own(struct round *round, struct vport *vport, struct deriving
 			(struct spec_change){vport, TAKE_PTR(next)};
 }
 
+/* A follower gives a VM's vports to another guest of its number one after the other. */
+static bool are_of_one_guest(const struct deriving *one, const struct deriving *other)
+{
+	const struct identity known = identity_of_spec(one->arena, one->spec);
+	const struct identity seen = identity_of_spec(one->arena, other->spec);
+
+	return !one->nic.record.original == !other->nic.record.original &&
+	       identity_judge(&known, PRESENCE_DEFINED, &seen) != IDENTITY_STRANGER;
+}
+
 /* The author of a change may not have known a NIC that was plugged in just then. */
 static void join_siblings(struct deriving *nics, const struct vm_vports *vports)
 {
-	const struct vm_facts *found = NULL;
+	const struct deriving *bound = nullptr;
 
 	for (size_t i = 0; i < vports->nr; i++)
 		if (nics[i].found.ids.nr && vport_speaks_for_vm(vports->items[i]))
-			found = &nics[i].found;
-	for (size_t i = 0; found && i < vports->nr; i++)
-		if (!nics[i].found.ids.nr && !nics[i].nic.record.version)
-			nics[i].found = *found;
+			bound = &nics[i];
+	for (size_t i = 0; bound && i < vports->nr; i++)
+		if (!nics[i].found.ids.nr && !nics[i].nic.record.version &&
+		    are_of_one_guest(bound, &nics[i]))
+			nics[i].found = bound->found;
 }
 
 static void add_remote(struct round *round, const struct vport_spec *spec, size_t nr_records)

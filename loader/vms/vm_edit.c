@@ -397,7 +397,8 @@ static bool change_record(const struct vm_plan *plan, const struct planned_nic *
 		settings_put(arena, &changes, "mode", NULL);
 	vm_record_change(arena, record, &changes, plan->is_for_vm);
 	vm_record_change_nic(arena, record, nic->old, nic->spec, plan->request);
-	if (plan->arguments && plan->arguments->forget)
+	/* A follower makes a new NIC forget its addresses. The rights to them stay the VM's. */
+	if (plan->arguments && plan->arguments->forget && !plan->arguments->platform)
 		forget_held(arena, record, nic->spec, plan->arguments->forget);
 	if (!spec_follower(nic->spec))
 		before.platform = record->platform;

@@ -44,6 +44,7 @@ struct guest {
 	int mac;     /* the last byte of the first NIC's; the second has the next */
 	int address; /* likewise */
 	uint32_t devices[2];
+	const char *smbios; /* a line for reconfigure(), or NULL */
 };
 
 static const char *configuration_of(const struct guest *guest)
@@ -129,6 +130,30 @@ static void set_clocks(int64_t days)
 	poll(NULL, 0, 120000);
 }
 
+static bool has_right_to_71(const struct guest *guest)
+{
+	on(guest->host);
+	CHECK(does(text("-j vport show %s", guest->name)));
+	return has_words(printed, "held*10.77.0.71*leased");
+}
+
+/* Changes the stopped guest's configuration, and starts it without a lease. */
+static void reconfigure(struct guest *guest, int first_mac, int second_mac)
+{
+	on(guest->host);
+	for (int i = 0; i < 2; i++)
+		kernel_remove_device(guest->devices[i]);
+	poll(NULL, 0, 15000);
+	CHECK(writes(configuration_of(guest),
+		     text("name: %s\ntags: env-lab\nnet0: virtio=02:00:00:00:77:%02x,bridge=br0\n"
+			  "net1: virtio=02:00:00:00:77:%02x,bridge=br0\n%s",
+			  guest->name, first_mac, second_mac, string_or(guest->smbios, ""))));
+	poll(NULL, 0, 5000);
+	for (int i = 0; i < 2; i++)
+		guest->devices[i] = kernel_add_device(text("tap%di%d", guest->id, i));
+	poll(NULL, 0, 15000);
+}
+
 static void test_clone_and_restore(void)
 {
 	struct guest ant = {101, 0, "ant", .mac = 21, .address = 21};
@@ -165,6 +190,38 @@ static void test_clone_and_restore(void)
 		create(&ant);
 		CHECK(has_ants_rights(41) && has_platforms_rights(21));
 		CHECK(does("status"));
+	}
+}
+
+static void test_new_nic(void)
+{
+	struct guest fly = {103, 1, "fly", .mac = 71, .address = 71};
+
+	TEST("the right to an address outlasts a new NIC, but no other guest of its number gets it")
+	{
+		on(0);
+		CHECK(enforces(text("%sallow in from 10.77.0.71 service tcp 90\n", policy)));
+		create(&fly);
+		CHECK(has_right_to_71(&fly));
+		reconfigure(&fly, 81, 72);
+		CHECK(has_right_to_71(&fly) && reaches_only(71, ""));
+		fly.name = "wasp";
+		reconfigure(&fly, 91, 92);
+		CHECK(!has_right_to_71(&fly));
+		destroy(&fly);
+	}
+	TEST("a stranger that replaces a guest of two NICs in one step gets none of its tags")
+	{
+		struct guest bug = {104, 1, "bug", .mac = 101, .address = 101};
+
+		create(&bug);
+		bug.smbios = "smbios1: uuid=4214aaaa-0000-4000-8000-000000000001\n";
+		reconfigure(&bug, 101, 102);
+		CHECK(does("vm set bug --tag +role=web") && shows("vport list", "bug*role=web"));
+		bug.smbios = "smbios1: uuid=4214aaaa-0000-4000-8000-000000000002\n";
+		reconfigure(&bug, 111, 112);
+		CHECK(does("vm show bug") && !strstr(printed, "tags.role"));
+		destroy(&bug);
 	}
 }
 
@@ -349,6 +406,7 @@ int main(void)
 		begin_estate();
 	}
 	test_clone_and_restore();
+	test_new_nic();
 	test_at_once();
 	test_imports();
 	EACH_HOST (h) {
