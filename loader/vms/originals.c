@@ -22,6 +22,7 @@ struct borrower {
 	struct arena *arena;
 	struct recorded_nic nic;
 	struct vm_original original;
+	bool has_addresses_to_claim; /* an original has the right to an address */
 };
 
 static struct borrower borrower_of(const struct vport_editor *editor, struct arena *arena,
@@ -84,6 +85,7 @@ static void borrow_from(struct borrower *guest, const struct facts *facts)
 	guest->original.name = string_or(guest->original.name, ids.items[0].value);
 	list_for_each (setting, &record.nic)
 		settings_put(arena, &record.vm, setting->key, setting->value);
+	guest->has_addresses_to_claim |= record.held.nr || vm_record_get(&record, "allowed_ips");
 	allow_held(arena, &record);
 	list_for_each (setting, &record.vm)
 		if (may_borrow(guest, setting))
@@ -129,7 +131,7 @@ static void borrow_all(struct borrower *guest)
 	borrow_quarantine(guest);
 }
 
-/* Whether the guest would escape anything without its original. */
+/* Whether the guest would escape or miss anything without its original. */
 static bool has_anything_to_keep(const struct borrower *guest)
 {
 	const struct vm_record *own = &guest->nic.record;
@@ -138,7 +140,7 @@ static bool has_anything_to_keep(const struct borrower *guest)
 		if (!vm_record_get(own, setting->key) &&
 		    !streq(string_map_get(&own->platform, setting->key), setting->value))
 			return true;
-	return guest->original.quarantined;
+	return guest->original.quarantined || guest->has_addresses_to_claim;
 }
 
 static int put_doubt(struct borrower *guest, struct vport_spec *spec)

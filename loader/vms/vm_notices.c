@@ -128,6 +128,7 @@ struct missing {
 	struct string_list ids; /* of the records that they are bound to */
 	struct string_map settings;
 	const char *why;
+	bool is_settled; /* an operator has said who the VM is */
 };
 
 static void read_present_nics(struct db *db, struct missing *missing, const char *vm_id)
@@ -184,6 +185,7 @@ static void compare_own_record(struct db *db, struct missing *missing,
 
 	list_for_each (id, &found.ids)
 		string_list_add(missing->arena, &missing->ids, *id);
+	missing->is_settled |= facts_value(&found.facts, FACT_SETTLED) != nullptr;
 	if (record.version != nic->own.record.version)
 		return;
 	add_lacking(missing, &record.vm, nic, "it has returned, but");
@@ -200,6 +202,8 @@ static void compare_earlier_records(struct db *db, struct missing *missing, cons
 	struct arena *arena = missing->arena;
 	struct string_list ids = {};
 
+	if (missing->is_settled)
+		return;
 	if (!begins_with(vm_id, VM_MANUAL) || !vm_record_is_used(&first->own.record))
 		ids = saved_facts_find(db, arena, arena_printf(arena, INDEX_VM_ID "%s", vm_id),
 				       VM_RECORDS_MAX);

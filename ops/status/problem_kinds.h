@@ -140,11 +140,13 @@
 	X(ADDRESS_CONFLICT, "address-conflict", true, \
 	  "Two machines use one address, or a VM is refused one for good.", \
 	  "change the address in one of the two machines; give it to both by --shared-ip if they " \
-	  "share it, or give both vports the same --vm if they are NICs of one VM") \
+	  "share it, or give both vports the same --vm if they are NICs of one VM; if a rule " \
+	  "names the address, grant it by --allow-ip") \
 	X(ADDRESS_REFUSED, "address-refused", false, \
 	  "A VM has just been refused an address; after 30 s that is an error.", \
 	  "change the address in one of the two machines; give it to both by --shared-ip if they " \
-	  "share it, or put them into separate networks") \
+	  "share it, or put them into separate networks; if a rule names the address, grant it " \
+	  "by --allow-ip") \
 	X(ADDRESS_LIMIT, "address-limit", true, \
 	  "A VM uses more addresses than its vport may learn.", \
 	  "raise `max-learned` in its profile, or give it a prefix by `dfwctl vport set VPORT " \

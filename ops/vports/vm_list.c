@@ -2,6 +2,7 @@
 /* Lists the VMs of the cluster, and says where each of their settings comes from. */
 #include "common/base/dict.h"
 #include "libdfw/model/vports/vm.h"
+#include "libdfw/model/vports/vm_identity.h"
 #include "ops/policy/revisions.h"
 #include "ops/vports/vms.h"
 #include "ops/vports/vport_view.h"
@@ -11,6 +12,7 @@
 #include "ops/rpc/instance.h"
 #include "ops/status/vport_lag.h"
 #include "libdfw/control/request.h"
+#include "policy/identity_tags.h"
 
 RECORD_DEFINE(vm_setting, VM_SETTING_FIELDS);
 RECORD_DEFINE(vm_settings, VM_SETTINGS_FIELDS);
@@ -54,6 +56,9 @@ struct vm_setting_list vm_settings_of_vport(struct arena *arena, const struct vp
 		    string_map_get(&record.origin->settings, entry->key))
 			setting.source =
 				arena_printf(arena, POLICY_MACHINE "%s", record.origin->machine);
+		if (!is_operators && record.original &&
+		    string_map_get(&record.original->settings, entry->key))
+			setting.source = SOURCE_ORIGINAL;
 		if (follower)
 			setting.overrides = overridden_value(&overrides, entry->key);
 		if (setting_is_nics(entry->key) ||
@@ -126,6 +131,16 @@ static struct string_map common_settings(struct arena *arena, const struct liste
 	return common;
 }
 
+static void describe_identity(struct arena *arena, struct vm_info *vm, const struct vport_info *nic)
+{
+	const struct string_map *tags = &nic->status.settings.tags;
+
+	vm->uuid = string_or(string_map_get(tags, UUID_TAG), identity_uuid_of_id(arena, vm->id));
+	vm->has_owners |= string_map_get(tags, OWNERS_TAG) != nullptr;
+	if (string_map_get(tags, DOUBT_TAG))
+		vm->may_be = string_or(string_map_get(tags, ORIGINAL_TAG), vm->name);
+}
+
 static struct vm_info describe_vm(struct arena *arena, const struct listed_nics *nics)
 {
 	struct vm_info vm = {
@@ -137,6 +152,7 @@ static struct vm_info describe_vm(struct arena *arena, const struct listed_nics 
 	list_for_each (nic, nics) {
 		*list_push(arena, &vm.vports) = (*nic)->name;
 		string_list_add(arena, &vm.hosts, (*nic)->status.host);
+		describe_identity(arena, &vm, *nic);
 		*list_push(arena, &records) = vm_record_of_json(arena, json_of_vport(arena, *nic));
 		vm.version = MAX(vm.version, records.items[records.nr - 1].version);
 	}

@@ -9,16 +9,18 @@
 /* ---- vm-list, vm-show ------------------------------------------------------------------------ */
 
 #define SOURCE_OPERATOR "operator"
+#define SOURCE_ORIGINAL "original"
 
-#define VM_SETTING_FIELDS(F)                                                              \
-	F(string, setting, TENANT, "a field of a vport, or \"tags.KEY\"")                 \
-	F(string, value, TENANT,                                                          \
-	  "the value in force; the items of a list are separated by commas")              \
-	F(string, source, TENANT,                                                         \
-	  "\"" SOURCE_OPERATOR "\", machine/NAME, or the platform's follower")            \
-	F(optional_string, vport, TENANT, "only this NIC has it", .refers_to = REF_VPORT, \
-	  .omit_empty = true)                                                             \
-	F(optional_string, overrides, VIEWER, "the platform's value, if that is another", \
+#define VM_SETTING_FIELDS(F)                                                                      \
+	F(string, setting, TENANT, "a field of a vport, or \"tags.KEY\"")                         \
+	F(string, value, TENANT,                                                                  \
+	  "the value in force; the items of a list are separated by commas")                      \
+	F(string, source, TENANT,                                                                 \
+	  "\"" SOURCE_OPERATOR "\", machine/NAME, the platform's follower, or \"" SOURCE_ORIGINAL \
+	  "\" for a copy or a doubtful VM")                                                       \
+	F(optional_string, vport, TENANT, "only this NIC has it", .refers_to = REF_VPORT,         \
+	  .omit_empty = true)                                                                     \
+	F(optional_string, overrides, VIEWER, "the platform's value, if that is another",         \
 	  .omit_empty = true)
 RECORD_DECLARE(vm_setting, VM_SETTING_FIELDS);
 
@@ -33,6 +35,11 @@ RECORD_DECLARE(vm_settings, VM_SETTINGS_FIELDS);
 	F(string_list, vports, TENANT, "one for each NIC", .refers_to = REF_VPORT,                 \
 	  .subject = true)                                                                         \
 	F(boolean, partial, TENANT, "true: it has further NICs, which are not the editor's",       \
+	  .omit_empty = true)                                                                      \
+	F(optional_string, uuid, VIEWER, "its SMBIOS UUID, if that is known", .omit_empty = true)  \
+	F(optional_string, may_be, VIEWER, "it is doubtful: the name of the VM that it may be",    \
+	  .omit_empty = true)                                                                      \
+	F(boolean, has_owners, VIEWER, "true: untrusted users of its platform may edit it",        \
 	  .omit_empty = true)                                                                      \
 	F(u32, version, TENANT, "grows with each change by an operator; the `base` of vm-set")     \
 	F(vm_settings, in_force, TENANT, "", .embedded = true)                                     \

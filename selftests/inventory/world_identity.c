@@ -698,6 +698,58 @@ static void test_restores(void)
 	}
 }
 
+static void test_settling(void)
+{
+	TEST("`vm show` and `vm list` tell of a doubt, and of the source of borrowed tags")
+	{
+		struct guest *guest = create(PROXMOX, "wasp", false);
+
+		replace_nic(guest);
+		on(live_host());
+		CHECK(shows("vm show wasp",
+			    "doubtful*may be wasp*vm settle*tags.env test original"));
+		CHECK(shows("vm list", "wasp (doubtful)"));
+		settle(guest, false);
+		check_all();
+		CHECK(does("status") && !strstr(printed, "settings-missed"));
+		CHECK(does("vm list") && !strstr(printed, "doubtful"));
+		destroy(guest);
+	}
+	TEST("a VM whose only setting is the right to an address can be settled too")
+	{
+		struct guest *guest = add_stranger(PROXMOX, "moth");
+
+		boot(guest);
+		CHECK(operates("vport set moth --allow-ip +10.77.0.199"));
+		destroy(guest);
+		restore_anew(guest, false);
+		CHECK(operates(text("vm settle --same %s", id_of(guest))));
+		guest->standing = STRANGER;
+		CHECK(soon_shows("vm show moth", "10.77.0.199"));
+		check_all();
+		destroy(guest);
+	}
+	TEST("an import finds a guest of Proxmox VE by its UUID, but never a doubtful copy")
+	{
+		struct guest *guest = create(PROXMOX, "gnat", true);
+		const char *import = "vm import /etc/dfw/rows.csv --tag floor";
+
+		on(0);
+		CHECK(writes("/etc/dfw/rows.csv",
+			     text("name,uuid,floor\nmidge,%s,1\n", uuid_of(guest))));
+		CHECK(shows(import, "VM gnat changed"));
+		destroy(guest);
+		restore_anew(guest, false);
+		on(0);
+		CHECK(writes("/etc/dfw/rows.csv",
+			     text("name,uuid,floor\nmidge,%s,2\n", uuid_of(guest))));
+		dfwctl(import);
+		CHECK(!strstr(printed, "VM gnat changed"));
+		settle(guest, true);
+		destroy(guest);
+	}
+}
+
 static void test_copies(void)
 {
 	struct guest *ant = NULL, *bee = &guests[1];
@@ -765,6 +817,7 @@ int main(int argc, char **argv)
 	}
 	test_new_nics();
 	test_restores();
+	test_settling();
 	test_copies();
 	TEST("after each random step, packets agree with who each guest is")
 	{

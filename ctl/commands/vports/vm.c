@@ -21,7 +21,7 @@ static enum exit_status print_vms(const struct invocation *call, const struct vm
 		table_new(columns, ARRAY_SIZE(columns) - (has_hosts ? 0 : 1), call->color);
 
 	list_for_each (vm, vms) {
-		table_cell(table, COLOR_BOLD, "%s", vm->name);
+		table_cell(table, COLOR_BOLD, "%s%s", vm->name, vm->may_be ? " (doubtful)" : "");
 		text_cell(table, vm->id);
 		list_cell(table, &vm->vports);
 		text_cell(table, vm->in_force.profile);
@@ -55,6 +55,11 @@ static enum exit_status print_sources(const struct invocation *call, const struc
 
 	printf("VM %s has the id %s, and the vports %s\n", vm->name, vm->id,
 	       strings_joined(&arena, &vm->vports, ", "));
+	if (vm->may_be)
+		printf("it is doubtful: it may be %s, and has only that VM's denials until `dfwctl "
+		       "vm "
+		       "settle`\n",
+		       vm->may_be);
 	printf("its settings have the version %u\n", vm->version);
 	list_for_each (setting, &vm->settings) {
 		table_cell(table, COLOR_BOLD, "%s", setting->setting);

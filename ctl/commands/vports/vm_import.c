@@ -15,7 +15,6 @@
 #include "libdfw/model/vports/settings.h"
 #include "libdfw/model/vports/vm.h"
 #include "libdfw/model/vports/vm_identity.h"
-#include "policy/identity_tags.h"
 #include "policy/machine_tags.h"
 #include "ops/vports/vms.h"
 #include "ctl/commands/vports/vport.h"
@@ -135,23 +134,16 @@ static struct string_list macs_of_vm(struct arena *arena, const struct vm_info *
 	return all;
 }
 
-static const char *uuid_of_vm(struct arena *arena, const struct vm_info *vm)
-{
-	return string_or(string_map_get(&vm->in_force.tags, UUID_TAG),
-			 identity_uuid_of_id(arena, vm->id));
-}
-
 static void index_origin(struct vm_import *import, struct vm_info *vm)
 {
 	const char *machine = string_map_get(&vm->in_force.tags, MACHINE_TAG);
 	const struct string_list macs = macs_of_vm(import->arena, vm);
-	const char *uuid = uuid_of_vm(import->arena, vm);
 
 	/* A row is never about a copy, which has its original's MAC and UUID. */
-	if (vm_id_is_rehearsed(vm->id) || string_map_get(&vm->in_force.tags, DOUBT_TAG))
+	if (vm_id_is_rehearsed(vm->id) || vm->may_be)
 		return;
-	if (uuid)
-		index_vm(import->arena, &import->vms_by_mac, uuid, vm);
+	if (vm->uuid)
+		index_vm(import->arena, &import->vms_by_mac, vm->uuid, vm);
 	if (machine)
 		hash_table_add_name(import->arena, &import->vms_by_machine, machine, vm);
 	list_for_each (mac, &macs)
@@ -411,9 +403,9 @@ static bool row_describes(struct arena *arena, const struct asset *asset, const 
 		.uuid = asset->uuid, .macs = asset->macs, .name = asset->name};
 	struct identity known = {.macs = macs_of_vm(arena, vm), .name = vm->name};
 
-	if (string_map_get(&vm->in_force.tags, OWNERS_TAG) && !streq(vm->name, asset->name))
+	if (vm->has_owners && !streq(vm->name, asset->name))
 		return false;
-	if (streq(uuid_of_vm(arena, vm), asset->uuid))
+	if (streq(vm->uuid, asset->uuid))
 		known.uuid = asset->uuid;
 	return identity_judge(&known, PRESENCE_DEFINED, &seen) == IDENTITY_SAME;
 }
