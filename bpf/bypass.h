@@ -163,12 +163,15 @@ static __always_inline void describe_route(struct bpf_fib_lookup *route,
 	}
 }
 
-/* The FIB's helper checks no source. One that is routed back to the entry passes every check. */
+/* The router checks the source of an IPv4 packet, but the FIB's helper does not. One that is routed
+ * back to the entry passes every check. */
 static __always_inline bool source_is_behind_entry(context_t *ctx, const struct plain_frame *frame,
 						   struct bpf_fib_lookup *route, __u32 exit)
 {
 	long found;
 
+	if (frame->is_v6)
+		return true;
 	describe_route(route, frame, exit, true);
 	found = bpf_fib_lookup(ctx, route, sizeof(*route), 0);
 	return (found == BPF_FIB_LKUP_RET_SUCCESS || found == BPF_FIB_LKUP_RET_NO_NEIGH) &&

@@ -20,9 +20,9 @@
 	X(DEVICE, "the device is of a kind, or on a switch, that the bypass does not know")   \
 	X(NO_HOOK, "without tcx, the device needs `dfwctl uplink add`")                       \
 	X(FILTER, "the device has a tc filter or a tcx program of other software")            \
-	X(NETFILTER, "a rule of netfilter would see the frames")                              \
-	X(CONNTRACK, "conntrack or IPVS would see the frames")                                \
-	X(CAPTURE, "a packet capture would see the frames")                                   \
+	X(NETFILTER, "a rule of netfilter would miss the frames")                             \
+	X(CONNTRACK, "conntrack or IPVS would miss the frames")                               \
+	X(CAPTURE, "a capture would miss the frames, or the bridge is promiscuous")           \
 	X(FLOODS, "the bridge may flood frames, since it does not learn or keep all MACs")    \
 	X(VLAN_STATS, "the bridge counts the frames of each VLAN")                            \
 	X(HOST_VPORT, "the host has a vport, which sees the packets that it routes")          \

@@ -48,7 +48,12 @@ SETUPS = {
                                    {"scattered": None}),
 }
 # The shares that were measured instead.
-FLOORS = {}
+FLOORS = {
+    "bridged, one VM here": aims_of(0.31, 0.64, 0.12),
+    "bridged, both VMs here": aims_of(0.62, 1.17, 0.5),
+    "routed, one VM here": aims_of(0.72, 1.16, 0.36),
+    "routed, both VMs here": aims_of(1.15, 2.08, 0.65),
+}
 
 
 def splitting_rules():
