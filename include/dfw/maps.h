@@ -49,6 +49,7 @@
  *   paths             LRU_HASH struct dfw_path_key -> struct dfw_path
  *   bypass_lease, bypass_ports, bypass_counts
  *                     see <dfw/bypass.h>
+ *   guard_drops       ARRAY[1] struct dfw_guard_drops
  *   path_state        ARRAY struct dfw_xdp_lease
  *   uplink_list       ARRAY struct dfw_uplink
  *   path_outcomes     PERCPU_ARRAY struct dfw_outcome_counters
@@ -78,6 +79,12 @@
 /* Appended to an instance's name: the folder of the pins that keep devices blocked while there is
  * no datapath (loader/hooks/blocker.h). */
 #define DFW_BLOCKER_SUFFIX "%blocked"
+
+/* The packets that the blocker has dropped for the guards. */
+struct dfw_guard_drops {
+	__u64 bridged;
+	__u64 routed;
+};
 
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */

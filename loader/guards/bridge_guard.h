@@ -16,7 +16,8 @@
  * guard_tables.h writes the rules for nftables. A new device is in no such group, so it is blocked
  * even if it has a known name or index. At boot, guard.nft in the state directory restores the
  * tables before dfwd starts. Open vSwitch calls no netfilter hook: loader/kernel/ovs.h drops the
- * frames from its new ports, and nftables hooks each known blocked port.
+ * frames from its new ports, and nftables hooks each known blocked port. A guest's device that
+ * stays blocked also gets the blocker (early_block.h), which a flush of nftables does not remove.
  *
  * The tables of host_tables.h, which protect the host itself, are loaded and saved likewise. */
 
@@ -90,6 +91,10 @@ void bridge_guard_check_members(struct bridge_guard *guard, const struct link_ta
 /* Whether a pod's device is between two vports on Open vSwitch, where its follower's guard has no
  * effect. Before bridge_guard_open(), that may be true of any port there. */
 bool bridge_guard_needs_blocker(const struct bridge_guard *guard, uint32_t ifindex);
+
+/* Returns the kind of the guard that blocks a guest's device by nftables alone, so that a flush
+ * would open it. GUARD_OF_NOTHING for any other device. */
+enum guard_kind bridge_guard_flushable(const struct bridge_guard *guard, uint32_t ifindex);
 
 /* The lockout check of the guards, for a new configuration or the deletion of an uplink, which may
  * be NULL. Returns -ENOLINK by fail() if they would begin to block an uplink or another device that

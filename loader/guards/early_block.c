@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "loader/realise/save.h"
+#include "common/base/clock.h"
 #include "loader/change/enforce.h"
 #include "loader/guards/bridge_guard.h"
 #include "loader/guards/early_block.h"
@@ -27,6 +28,7 @@
 #include "loader/change/vport_editor.h"
 
 #define DISMISSED_MS 500 /* time for the fallback process to notice that it must exit */
+static constexpr uint64_t GUARDING_NS = SECOND_NS / 20; /* spent on guarded devices per second */
 
 /* ---- Blocking -------------------------------------------------------------------------------- */
 
@@ -175,6 +177,7 @@ int early_block_begin(struct early_block *early_block, bool configured)
 
 void early_block_end(struct early_block *early_block)
 {
+	dict_clear(&early_block->guarded);
 	if (!early_block->stop)
 		return;
 	eventfd_write(early_block->stop, 1);
@@ -276,7 +279,7 @@ static bool is_uplink(const struct vports *vports, const char *name)
 	       config_uplink(&vports->instance->config, name);
 }
 
-/* Whether the device belongs to a vport that is not attached to it yet. */
+/* Whether a guard blocks the device, or it belongs to a vport that is not attached to it yet. */
 static bool waits(uint32_t ifindex, void *data)
 {
 	const struct early_block *early_block = data;
@@ -286,6 +289,8 @@ static bool waits(uint32_t ifindex, void *data)
 
 	if (vports_find_ifindex(early_block->vports, ifindex))
 		return false;
+	if (bridge_guard_flushable(early_block->editor->bridge_guard, ifindex))
+		return true;
 	r = links_get(ifindex, &link);
 	if (r < 0)
 		return r != -ENODEV;
@@ -304,6 +309,42 @@ void early_block_lift(struct early_block *early_block)
 			blocker_end(early_block->instance->name, early_block->instance->run_dir,
 				    waits, early_block) != 0;
 	pthread_mutex_unlock(&early_block->lock);
+}
+
+static void block_for_guard(struct early_block *early_block, uint32_t ifindex, enum guard_kind kind)
+{
+	const size_t counter = kind == GUARD_OF_ROUTED ? offsetof(struct dfw_guard_drops, routed)
+						       : offsetof(struct dfw_guard_drops, bridged);
+	struct blocking blocking = {.early_block = early_block,
+				    .program = blocker_program_counting(
+					    early_block->vports->object->guard_drops, counter)};
+
+	pthread_mutex_lock(&early_block->lock);
+	block_one_device(&blocking, ifindex);
+	pthread_mutex_unlock(&early_block->lock);
+	cleanup_close(&blocking.program);
+}
+
+/* Attaching takes RCU grace periods, so a device that gets its vport within a second is spared. */
+void early_block_guarded(struct early_block *early_block)
+{
+	const struct bridge_guard *guard = early_block->editor->bridge_guard;
+	const uint64_t until_ns = monotonic_ns() + GUARDING_NS;
+	struct string_set before = early_block->guarded;
+
+	early_block->guarded = (struct string_set){};
+	for (size_t i = 0; i < guard->scan.table.nr; i++) {
+		const struct link_event *link = &guard->scan.table.links[i];
+		const enum guard_kind kind = bridge_guard_flushable(guard, link->ifindex);
+
+		if (!kind || vports_find_ifindex(early_block->vports, link->ifindex))
+			continue;
+		string_set_add(&early_block->guarded, link->name);
+		if (dict_has(&before, link->name) && monotonic_ns() < until_ns &&
+		    !blocker_is_attached(early_block->instance->name, link->ifindex))
+			block_for_guard(early_block, link->ifindex, kind);
+	}
+	dict_clear(&before);
 }
 
 /* Replaces the thread's list of devices to block. Takes ownership of `devices`. */

@@ -4,6 +4,7 @@
 
 #include <pthread.h>
 
+#include "common/base/dict.h"
 #include "loader/guards/boot_tables.h"
 #include "loader/state/guest_devices.h"
 
@@ -21,6 +22,8 @@ struct early_block {
 	struct vport_editor *editor;
 
 	uint64_t vports_seen; /* vports->changes + 1 when `devices` was built; 0: rebuild it */
+	struct string_set
+		guarded; /* the devices that early_block_guarded() has last seen blocked */
 	pthread_t thread;
 	int stop; /* an eventfd that ends the thread; 0: there is no thread */
 
@@ -45,7 +48,9 @@ int early_block_device(struct early_block *early_block, uint32_t ifindex);
 /* Tells the thread of changed vports, patterns and uplinks, and then calls early_block_lift(). It
  * is cheap if nothing has changed. */
 void early_block_update(struct early_block *early_block);
-/* Opens the blocked devices that are enforced by now, or that no vport is meant for. */
+/* Once a second: also blocks the guests' devices that a guard has blocked since the last call. */
+void early_block_guarded(struct early_block *early_block);
+/* Opens the blocked devices that are enforced by now, or that no vport and no guard is meant for. */
 void early_block_lift(struct early_block *early_block);
 /* Blocks no further device, until the next early_block_update(). */
 void early_block_pause(struct early_block *early_block);

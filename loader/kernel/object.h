@@ -43,6 +43,7 @@
 	X(bypass_lease)     \
 	X(bypass_ports)     \
 	X(bypass_counts)    \
+	X(guard_drops)      \
 	X(path_state)       \
 	X(uplink_list)      \
 	X(path_outcomes)    \

@@ -61,15 +61,35 @@ outdated() {
 }
 it "dfwd replaces outdated tables that a reload has brought back" outdated
 
+is_pinned() { [[ -d $PINS%blocked/$(ip -n "$HOST" -j link show "$1" | jq '.[0].ifindex') ]]; }
+# A stopped dfwd stands for one that has not yet had its turn.
+no_gap() {
+    local r=0
+    until_true 30 is_pinned tap2 && kill -STOP "$DFWD_PID" && in_host nft flush ruleset &&
+        speaks 1 && no_ping "$WIRE" "${VM_IP[2]}" || r=1
+    kill -CONT "$DFWD_PID"
+    return "$r"
+}
+it "a flush opens no blocked device, not even until dfwd has restored the tables" no_gap
+lifts() {
+    saying ctl bridge guard br0 --trust up0 --trust tap2 && not is_pinned tap2 && speaks 2 &&
+        saying ctl bridge guard br0 --trust up0 && until_true 30 is_pinned tap2 &&
+        saying ctl bridge open br0 && not is_pinned tap2 && speaks 2 &&
+        saying ctl bridge guard br0 --trust up0 && until_true 30 is_pinned tap2 &&
+        vport_add 2 && not is_pinned tap2 && speaks 2 && saying ctl vport del vm2
+}
+it "trust, the end of the guard and a vport each open it before the command returns" lifts
+
+# The third VM comes after dfwd's end, so only nftables blocks it.
 without_dfwd() {
-    saying ctl vport add me --type host --confirm 0 && dfwd_end TERM &&
-        in_host nft flush ruleset && speaks 2 &&
+    saying ctl vport add me --type host --confirm 0 && dfwd_end TERM && vm_up 3 &&
+        in_host nft flush ruleset && speaks 3 &&
         in_host nft -f "$STATE/guard.nft" &&
         nsenter --net="/run/netns/$HOST" "$DFWD" -i "$ID" --guard &>"$TMP/guard.log"
 }
-must "control: without any process of dfw, a flush opens the guard" without_dfwd
+must "control: without any process of dfw, a flush opens a new device" without_dfwd
 restored() {
-    in_host nft "$@" && falls_silent 2 && speaks 1 && until_true 20 has_table inet "dfw-$ID/boot"
+    in_host nft "$@" && falls_silent 3 && speaks 1 && until_true 20 has_table inet "dfw-$ID/boot"
 }
 it "the process of dfwd --guard restores it, and the rules of the host" restored flush ruleset
 it "...also after a flush of one table" restored flush table bridge "dfw-$ID"
