@@ -294,7 +294,9 @@ static bool waits(uint32_t ifindex, void *data)
 	r = links_get(ifindex, &link);
 	if (r < 0)
 		return r != -ENODEV;
-	return vports_find_owner(early_block->vports, &link) ||
+	/* While dfwd starts, it has not read the guards yet. */
+	return !early_block->editor->bridge_guard->guarded ||
+	       vports_find_owner(early_block->vports, &link) ||
 	       vports_await(early_block->vports, &link) ||
 	       bridge_guard_needs_blocker(early_block->editor->bridge_guard, ifindex) ||
 	       (config_match(config, link.name) && !link.host &&

@@ -180,6 +180,8 @@ class Host:
                   "route add default via 10.9.0.14 dev wan0 onlink"]
         self.run("sysctl -qw net.ipv4.ip_forward=1 net.ipv6.conf.all.forwarding=1")
         self.run("ip -batch -", "\n".join(lines))
+        # The bridge can learn this MAC only until the blocker comes, at another time on each host.
+        self.run("bridge fdb add 02:00:00:00:01:09 dev tap9 master static")
         self.run(f"ip -n {self.name}-s -batch -",
                  "".join(f"link set {device} up\n" for device in BRIDGED + ROUTED))
         for device in BRIDGED + ROUTED:
@@ -311,6 +313,17 @@ def move_mac():
     yield
 
 
+def change_vlan():
+    """The trunks also use another VLAN, and one vport exchanges its own for that."""
+    trunks = [station for station in STATIONS if 10 in station.vlans]
+    vm = chance.choice([station for station in trunks if station.is_vm])
+    for station in trunks:
+        station.vlans = (0, 10, 20)
+    yield from commands(*(f"dfwctl vport set vm{vm.number} --vlan {vlan}" for vlan in (20, 10)))
+    for station in trunks:
+        station.vlans = (0, 10)
+
+
 def isolate():
     ports = chance.sample(BRIDGED, 3)
     return commands(*(";".join(f"bridge link set dev {port} isolated {state}" for port in ports)
@@ -434,9 +447,9 @@ def dfwd_hangs():
     ON.dfwd.send_signal(signal.SIGCONT)
 
 
-CHANGES = [move_mac, isolate, block_port, lower_mtu, hub, reroute, setting, routing_rule, ipsec,
-           bridge_rule, ip_rule, device_rule, legacy_rule, tc_mirror, capture_bridge, capture_ip,
-           vm_leaves, quarantine, dfwd_dies, dfwd_hangs]
+CHANGES = [move_mac, change_vlan, isolate, block_port, lower_mtu, hub, reroute, setting,
+           routing_rule, ipsec, bridge_rule, ip_rule, device_rule, legacy_rule, tc_mirror,
+           capture_bridge, capture_ip, vm_leaves, quarantine, dfwd_dies, dfwd_hangs]
 
 
 def main():
