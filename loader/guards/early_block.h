@@ -50,7 +50,7 @@ int early_block_device(struct early_block *early_block, uint32_t ifindex);
 void early_block_update(struct early_block *early_block);
 /* Once a second: also blocks the guests' devices that a guard has blocked since the last call. */
 void early_block_guarded(struct early_block *early_block);
-/* Opens the blocked devices that are enforced by now, or that no vport and no guard is meant for. */
+/* Opens the blocked devices that are enforced by now, or that nothing is meant to block. */
 void early_block_lift(struct early_block *early_block);
 /* Blocks no further device, until the next early_block_update(). */
 void early_block_pause(struct early_block *early_block);

@@ -24,7 +24,8 @@ void vm_derive_note_machines(struct vport_editor *editor,
 int vm_derive_due(struct vport_editor *editor);
 /* Takes other hosts' vports as dfwsyncd reports them, and derives them in place. */
 void vm_derive_reported(struct vport_editor *editor, json_t *vports);
-/* Lets the record of another host's vport enter the inventory, if that has none, or if it is newer and its host is lost. */
+/* Lets the record of another host's vport enter the inventory, if that has none, or if it is
+ * newer and its host is lost. */
 void vm_derive_adopt(struct fact_writer *writer, const json_t *entry,
 		     const struct vport_spec *spec);
 /* Notes all vports of this host, since dfwd may have ended before it had derived them. */

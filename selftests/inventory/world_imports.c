@@ -315,11 +315,16 @@ static bool takes_list_of_neighbour(const char *words)
 	on(1);
 	list = does("-j vport list") ? arena_strdup(&arena, printed) : "";
 	on(0);
-	return writes(ROWS, list) && shows(IMPORT, words);
+	return writes(ROWS, list) && shows("vm import " ROWS, words);
 }
 
 static void test_clusters(void)
 {
+	TEST("the cluster's own list of vports makes no machine")
+	{
+		CHECK(does("-j vport list") && writes(ROWS, arena_strdup(&arena, printed)));
+		CHECK(shows("vm import " ROWS, "machines outside 0"));
+	}
 	TEST("another cluster's list of vports needs no option, and brings tags and quarantines")
 	{
 		on(1);

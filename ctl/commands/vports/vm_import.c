@@ -69,6 +69,7 @@ struct vm_import {
 	struct string_list namesakes; /* the VMs that are called like a machine, and are another */
 	struct vm_set_arguments vms;
 	struct imported_assets result;
+	bool takes_machines; /* a row may describe a machine outside */
 };
 
 /* ---- Reading --------------------------------------------------------------------------------- */
@@ -366,7 +367,7 @@ static void plan_machine(struct vm_import *import, struct machine_row *row)
 	const struct asset *asset = row->asset;
 	const char *stem = stem_of(import->arena, asset->name);
 	const struct vm_info *alike = NULL, *gone = NULL;
-	const bool may_be_outside = given(import->call, "--outside");
+	const bool may_be_outside = import->takes_machines;
 
 	/* MACs tell a machine from a VM with a similar name. */
 	if (!row->known && !asset->macs.nr && !row->has_namesake)
@@ -447,7 +448,7 @@ static bool plan_original(struct vm_import *import, struct machine_row *row)
 	const bool is_namesake =
 		info && vms && !(info->guest && streq(info->guest->id, vms->items[0]->id));
 
-	if (!given(import->call, "--outside") || (!info && !runs_outside))
+	if (!import->takes_machines || (!info && !runs_outside))
 		return false;
 	/* A row with nothing but tags may mean either. */
 	if (is_namesake && !asset->ips.nr && !asset->is_from_hypervisor && !asset->is_of_export)
@@ -504,7 +505,7 @@ static void plan_row(struct vm_import *import, struct machine_row *row)
 	}
 	/* As a machine, another cluster's idle replica would put its original into quarantine. */
 	if (copy && streq(asset->source, SOURCE_CLUSTER) && asset->is_stopped &&
-	    !asset->is_quarantined && given(import->call, "--outside")) {
+	    !asset->is_quarantined && import->takes_machines) {
 		refuse_asset(import, asset, "it is a stopped copy of VM %s", copy->name);
 		return;
 	}
@@ -543,11 +544,27 @@ static void plan_machines(struct vm_import *import)
 						 &import->machines, &import->result.notes);
 }
 
+/* This cluster's own list of vports describes only its VMs. */
+static bool is_of_other_cluster(const struct vm_import *import)
+{
+	list_for_each (row, &import->rows) {
+		const struct asset *asset = row->asset;
+		const bool is_here = asset->macs.nr ? vm_of_row(import, asset) != nullptr
+						    : hash_table_find_name(&import->vms_by_name,
+									   asset->name) != nullptr;
+
+		if (streq(asset->source, SOURCE_CLUSTER) && (row->known || !is_here))
+			return true;
+	}
+	return false;
+}
+
 static enum exit_status plan_import(struct vm_import *import, const struct assets *assets)
 {
 	struct string_list *notes = &import->result.notes;
 	struct arena *arena = import->arena;
 
+	import->takes_machines = given(import->call, "--outside") || is_of_other_cluster(import);
 	list_for_each (row, &import->rows)
 		plan_row(import, row);
 	if (import->skipped.nr == assets->nr) {
@@ -559,7 +576,7 @@ static enum exit_status plan_import(struct vm_import *import, const struct asset
 		return input_error("%zu of %zu rows are refused; nothing was changed",
 				   import->nr_errors, assets->nr);
 	import->result.rows = (uint32_t)assets->nr;
-	if (given(import->call, "--outside"))
+	if (import->takes_machines)
 		plan_machines(import);
 	list_for_each (text, &import->skipped)
 		*list_push(arena, notes) = arena_printf(arena, "%s; the row is not used", *text);
@@ -682,7 +699,9 @@ static const struct option_spec import_options[] = {
 	TEXT_OPTION("--tag", "KEY=COLUMN", "a tag, and the column with its value", .repeats = true),
 	TEXT_OPTION("--list", "KEY=COLUMN", "likewise, for several values between commas",
 		    .repeats = true),
-	{.name = "--outside", .help = "a row that names no VM is a machine outside"},
+	{.name = "--outside",
+	 .help = "a row that names no VM is a machine outside, as in another cluster's `vport list "
+		 "-j`"},
 	TEXT_OPTION("--ip", "COLUMN", "a column with the addresses of such a machine",
 		    .repeats = true),
 	TEXT_OPTION("--mac", "COLUMN", "a column with its MACs", .repeats = true),
