@@ -139,6 +139,14 @@ tag_is_audited() {
         saying ctl_on a unquarantine vm2
 }
 it "that tag from the command line is audited as a quarantine" tag_is_audited
+holds_spread() {
+    listen "${VM[3]}" 5432 && opens "${VM[1]}" "${VM_IP[3]}" 5432 &&
+        view "vms?vm=vm1&tab=spread" && shows "tcp 5432" tbody && shows vm3 tbody &&
+        press "Quarantine these" && shows Quarantined .outcome &&
+        closed "${VM[1]}" "${VM_IP[3]}" 5432 && view "vms?find=quarantined" && shows vm3 tbody &&
+        saying ctl_on a unquarantine 'vm*'
+}
+it "the spread from a VM is drawn, and one button holds its VMs" holds_spread
 guards_capture() {
     view "vms?vm=vm2" && holds "!asksToLeave() && catchDownload()" && press "Capture packets" &&
         shows captured .panel && holds "asksToLeave()" && press "Stop and download" &&

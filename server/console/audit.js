@@ -40,7 +40,8 @@ export const outcomeOf = entry => [
 
 const VERBS = {add: 'add', set: 'change', del: 'delete'};
 // Arguments that the row shows elsewhere, or that matter only between the hosts.
-const UNSHOWN = /^(name|vms?|nic|batch|without_host|keeps_reason|wait_ms|etag|base|dry_run|force)$/;
+const UNSHOWN =
+  /^(name|vms?|more|selected|nic|batch|without_host|keeps_reason|wait_ms|etag|base|dry_run|force)$/;
 const LABELS = {
   tag_changes: 'tags',
   confirm: 'seconds to confirm',
@@ -138,7 +139,8 @@ const changesOf = ({changes = [], arguments: values}) =>
   });
 
 function namesOf(entry) {
-  const {vms, vm, name, vport} = entry.arguments;
+  const {vms, vm, name, vport, selected} = entry.arguments;
+  if (Array.isArray(selected)) return selected;
   if (Array.isArray(vms)) return vms.map(one => one.name);
   if (vms) return changesOf(entry).map(own => own.name);
   return [(entry.operation.endsWith('quarantine') && vm) || (name ?? vport)];

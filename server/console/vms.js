@@ -5,9 +5,9 @@ import {call, query} from './api.js';
 import {captureButton} from './capture.js';
 import {effects} from './effects.js';
 import {changeVms, previewEnforcing, readinessTab} from './enforce.js';
-import {hostStatus} from './fleet.js';
 import {activeFlows, dropTable, tracePanel} from './flows.js';
 import {form, textInput} from './forms.js';
+import {holdForm, spreadTab} from './incident.js';
 import {chips, outlineOfChanges, outlineOfRules, rulesByName} from './outline.js';
 import {change, h, redraw} from './page.js';
 import {
@@ -195,12 +195,12 @@ function modeButtons(vports) {
   );
 }
 
-const reasonOf = vport => vport.tags?.[QUARANTINE]?.match(/^yes: (.*)/)?.[1];
+const reasonOf = vport => vport.tags?.[QUARANTINE]?.match(/^(?:yes|strict): (.*)/)?.[1];
 
 function quarantine(vport, nics) {
   const name = vmName(vport);
   // The tags are those of the host's last report, but each host knows the cluster's quarantines.
-  const decided = vport.isAway && may('status') && hostStatus().result?.quarantines;
+  const decided = vport.isAway && may('quarantine-list') && query('quarantine-list').result;
   const isClosed = nic =>
     decided ? decided.some(one => one.vm_id === vmId(nic)) : QUARANTINE in (nic.tags ?? {});
   const reasons = decided
@@ -211,9 +211,9 @@ function quarantine(vport, nics) {
     const {missing} = await call(operation, {name: vmId(vport), ...values});
     typed.reason = '';
     if (!missing?.length) return text;
-    return (
-      `${text} Host ${vport.host} does not answer, and learns that when it returns. ` +
-      'It holds at once if the VM starts on another host.'
+    throw new Error(
+      `Host ${vport.host} does not answer, and learns that when it returns. ` +
+        `So far this holds only on the other hosts: ${text}`,
     );
   };
   const begin = run('quarantine', `${name} is in quarantine.`, {reason: typed.reason.trim()});
@@ -318,11 +318,12 @@ function vmRules(name) {
   );
 }
 
-function vmTab({vm, tab}) {
+function vmTab({vm, tab, backwards}) {
   if (tab === 'flows')
     return answer(query('flow-list', {addr: vm, sort: 'rate', most: most()}), activeFlows);
   if (tab === 'drops')
     return answer(query('drops', {addr: vm, last: most(), hides: true, advice: true}), dropTable);
+  if (tab === 'spread') return spreadTab(vm, backwards);
   if (tab === 'sources')
     return answer(query('vport-show', {vport: vm}), vport =>
       vport.type
@@ -413,7 +414,13 @@ const vmPage = values => [
     heading(
       values.vm,
       tabs(
-        {'': 'Rules', flows: 'Flows', drops: 'Drops', sources: 'Sources'},
+        {
+          '': 'Rules',
+          flows: 'Flows',
+          drops: 'Drops',
+          ...(may('flow-spread') && {spread: 'Spread'}),
+          sources: 'Sources',
+        },
         {vm: values.vm, find: values.find, host: values.host},
       ),
       to({view: 'flows', tab: 'history', addr: values.vm}, 'Flow history'),
@@ -443,7 +450,7 @@ export function vmsView(values) {
   const shown = groupByVm(listing.result ?? []).slice(0, most());
   const chosen = shown.filter(vm => selected.has(vm.id));
   const isPartial = values.find || values.host || listing.result?.length >= most();
-  const controls = nics => [tagEditor(nics), modeButtons(nics)];
+  const controls = nics => [tagEditor(nics), modeButtons(nics), holdForm(distinct(nics, vmId))];
   const open = vm => {
     deselect();
     change({vm: vm.nics[0].name});
@@ -487,7 +494,7 @@ export function vmsView(values) {
       title,
       h(
         'div.toolbar',
-        field('find', 'Search', {hint: 'name, address, app=web'}),
+        field('find', 'Search', {hint: 'name, address, app=web,env=prod'}),
         field('host', 'Host'),
         may('vm-set') &&
           shown.length > 0 &&

@@ -1,0 +1,73 @@
+// SPDX-License-Identifier: GPL-2.0
+// The way that an intruder may have taken from a VM, and the quarantine of several VMs at once.
+import {call, query} from './api.js';
+import {dropDown, form, textInput} from './forms.js';
+import {address, h} from './page.js';
+import {answer, isEditor, may, note, range, table, toggle} from './parts.js';
+import {count, some, time, timeRange} from './words.js';
+
+const typed = {incident: '', strict: ''};
+const KINDS = [
+  ['', 'With exceptions'],
+  ['yes', 'Strict'],
+];
+
+async function hold([name, ...more]) {
+  const values = {name, more, incident: typed.incident.trim(), strict: Boolean(typed.strict)};
+  const {result} = await call('quarantine', values);
+  const pending = (result.vms ?? []).filter(vm => vm.pending).map(vm => vm.vm);
+  if (pending.length)
+    throw new Error(
+      `Only the other hosts drop the traffic of ${some(pending, 4)} so far. ` +
+        'Their own hosts follow when they answer.',
+    );
+  return `Quarantined ${count(more.length + 1, 'VM')}.`;
+}
+
+// `vms` has names or ids.
+export const holdForm = vms =>
+  may('quarantine') &&
+  !isEditor() &&
+  vms.length > 0 && [
+    h('h3', 'Quarantine'),
+    form(
+      () => confirm(`Isolate ${count(vms.length, 'VM')}?`) && hold(vms),
+      h(
+        'div.inline',
+        textInput(typed, 'incident', 'Incident', {placeholder: 'INC-4711', maxLength: 63}),
+        dropDown(typed, 'strict', 'Kind', KINDS),
+        h('button.danger', 'Quarantine these'),
+      ),
+    ),
+  ];
+
+// Returns the steps as a tree: each comes after the one that leads to it, and has a `depth`.
+function asTree(steps) {
+  const children = Map.groupBy(steps, step => step.via ?? null);
+  const below = (via, depth) =>
+    (children.get(via) ?? []).flatMap(step => [{...step, depth}, ...below(step.name, depth + 1)]);
+  return below(null, 0);
+}
+
+export function spreadTab(vm, backwards) {
+  const question = {vms: [vm], backwards: Boolean(backwards), ...timeRange(address())};
+  const arrow = backwards ? '← ' : '→ ';
+  return [
+    h('div.toolbar', range(), toggle('backwards', 'Where it came from')),
+    answer(query('flow-spread', question, {live: false}), spread => [
+      !spread.complete && note('warn', 'The flow log is incomplete, so VMs may be missing.'),
+      table(asTree(spread.steps), {
+        VM: ({name, depth}) => ['\u2003'.repeat(depth), depth > 0 && arrow, h('b', name)],
+        Service: step => step.service,
+        Time: step => step.time && time(step.time),
+      }),
+      h(
+        'p.dim',
+        `The rules now allow connections ${backwards ? 'from' : 'to'} `,
+        spread.open.length ? some(spread.open, 12) : 'no other VM',
+        '.',
+      ),
+      holdForm(spread.selection),
+    ]),
+  ];
+}
