@@ -158,9 +158,10 @@ brakes() {
     listen "${VM[3]}" 5432 && opens_sql && host_die b && until_true 60 sees a b dead &&
         view "vms?vm=vm3" && shows "Host b does not answer" .panel &&
         holds "the('.banner.bad') && the('.me .badge') && ready()" && press Quarantine &&
-        shows "when it returns" .outcome && holds "the('button', 'Release')" &&
+        shows "when it returns" .outcome.bad && holds "the('button', 'Release')" &&
         holds "all('.banner').filter(one => one.textContent.includes('incomplete')).length == 1" &&
-        host_rise b && shows quarantined ".panel .badge" && holds "!the('.banner.bad')" &&
+        host_rise b && shows quarantined ".panel .badge" &&
+        holds "!the('.banner.bad:not(.outcome)')" &&
         closed "${VM[1]}" "${VM_IP[3]}" 5432 && press Release && until_true 30 opens_sql &&
         view "audit?operation=quarantine&user=ann" && shows vm3 tbody
 }
