@@ -419,6 +419,13 @@ struct quarantine_changes vms_follow_log(struct vport_editor *editor, struct are
 
 /* ---- Status ---------------------------------------------------------------------------------- */
 
+static int by_vm_name(const void *left, const void *right)
+{
+	const struct quarantined_vm *a = left, *b = right;
+
+	return strcmp(a->vm, b->vm);
+}
+
 struct quarantined_vm_list vms_quarantined(const struct vport_editor *editor, struct arena *arena)
 {
 	struct quarantined_vm_list list = {};
@@ -450,5 +457,6 @@ struct quarantined_vm_list vms_quarantined(const struct vport_editor *editor, st
 		}
 		record_copy(quarantined_vm, arena, list_push(arena, &list), &vm);
 	}
+	list_sort(&list, by_vm_name);
 	return list;
 }
