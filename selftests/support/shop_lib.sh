@@ -144,8 +144,12 @@ shop_open() {
 
 # Ends the traffic, and then the programs.
 shop_close() {
-    local pid
-    for pid in "${SHOP_PIDS[@]}"; do pid_end "$pid" TERM || return 1; done
+    local pid signal
+    for pid in "${SHOP_PIDS[@]}"; do
+        # After SIGTERM, PostgreSQL waits for its clients, which a quarantine may have cut off.
+        grep -qsx postgres "/proc/$pid/comm" && signal=QUIT || signal=TERM
+        pid_end "$pid" "$signal" || return 1
+    done
 }
 
 # Guards the hosts' devices and trusts their own cables, so that the health checks pass.

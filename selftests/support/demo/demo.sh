@@ -2,8 +2,8 @@
 # SPDX-License-Identifier: GPL-2.0
 # Shows the firewall at work, in plain words and with real output: three hosts, six VMs (all
 # namespaces), one policy, a VM that moves with its connections, a host that dies. Then a shop of
-# twelve VMs gets its policy from its own traffic. The demo ends with a report and the console for
-# that shop. On a terminal, the console stays open until the user presses Enter. Where namespaces or
+# twelve VMs gets its policy from its own traffic. The demo ends with a report, the console and an
+# incident. On a terminal, the console stays open until the user presses Enter. Where namespaces or
 # BPF are refused, this script runs in a QEMU guest.
 # shellcheck source=selftests/support/shop_lib.sh disable=SC2015,SC2119,SC2317
 . "$(dirname "$0")/../shop_lib.sh"
@@ -248,6 +248,25 @@ else
     words "On a terminal, the demo pauses here."
 fi
 pid_end "$CONSOLE_PID" TERM || end_demo
+
+step "An incident: web1 scans the shop, and one command holds all that it may have reached"
+for vm in "${SHOP_VMS[@]}"; do
+    IFS=: read -r _ n _ <<<"$vm"
+    for port in 22 445 3389; do
+        background "scan$n-$port" in_vm 21 nc -z -w 1 "${VM_IP[n]}" $port
+    done
+done
+warning() { ctl_on a status | grep "web1.*in vain"; }
+FAIL_REASON="status does not warn of the scan"
+until_true 90 warning >/dev/null || end_demo
+run "a\$ dfwctl status | grep web1" warning
+on_host a flow spread web1 --since "$(since)"
+mapfile -t reached < <(ctl_on a flow spread web1 --since "$(since)" --names)
+expect YES "app1 opens the database db1" reach "${VM[31]}" "${VM_IP[41]}" 5432
+run "a\$ dfwctl quarantine \$(dfwctl flow spread web1 --since $(since) --names) --incident INC-1" \
+    ctl_on a quarantine "${reached[@]}" --incident INC-1
+expect NO "app1 opens the database db1" reach "${VM[31]}" "${VM_IP[41]}" 5432
+on_host b quarantine list
 
 step "Turning the firewall off"
 shop_close || end_demo
