@@ -6,16 +6,23 @@ import {address, h} from './page.js';
 import {answer, isEditor, may, note, range, table, toggle} from './parts.js';
 import {count, some, time, timeRange} from './words.js';
 
+/** @typedef {{name: string, via: ?string, service: ?string, time: ?string}} Step */
+/** @typedef {Step & {depth: number}} Branch */
+/** @typedef {{steps: Step[], selection: string[], open: string[], complete: boolean}} Spread */
+
 const typed = {incident: '', strict: ''};
 const KINDS = [
   ['', 'With exceptions'],
   ['yes', 'Strict'],
 ];
 
+/** @param {string[]} vms */
 async function hold([name, ...more]) {
   const values = {name, more, incident: typed.incident.trim(), strict: Boolean(typed.strict)};
   const {result} = await call('quarantine', values);
-  const pending = (result.vms ?? []).filter(vm => vm.pending).map(vm => vm.vm);
+  /** @type {{vm: string, pending?: boolean}[]} */
+  const held = result.vms ?? [];
+  const pending = held.filter(vm => vm.pending).map(vm => vm.vm);
   if (pending.length)
     throw new Error(
       `Only the other hosts drop the traffic of ${some(pending, 4)} so far. ` +
@@ -24,7 +31,7 @@ async function hold([name, ...more]) {
   return `Quarantined ${count(more.length + 1, 'VM')}.`;
 }
 
-// `vms` has names or ids.
+/** @param {string[]} vms names or ids */
 export const holdForm = vms =>
   may('quarantine') &&
   !isEditor() &&
@@ -41,26 +48,36 @@ export const holdForm = vms =>
     ),
   ];
 
-// Returns the steps as a tree: each comes after the one that leads to it, and has a `depth`.
+/**
+ * Returns the steps as a tree: each comes after the one that leads to it.
+ * @param {Step[]} steps
+ */
 function asTree(steps) {
   const children = Map.groupBy(steps, step => step.via ?? null);
+  /** @type {(via: ?string, depth: number) => Branch[]} */
   const below = (via, depth) =>
     (children.get(via) ?? []).flatMap(step => [{...step, depth}, ...below(step.name, depth + 1)]);
   return below(null, 0);
 }
 
+/**
+ * @param {string} vm
+ * @param {string} [backwards]
+ */
 export function spreadTab(vm, backwards) {
   const question = {vms: [vm], backwards: Boolean(backwards), ...timeRange(address())};
   const arrow = backwards ? '← ' : '→ ';
+  /** @type {Record<string, (step: Branch) => unknown>} */
+  const columns = {
+    VM: ({name, depth}) => ['\u2003'.repeat(depth), depth > 0 && arrow, h('b', name)],
+    Service: step => step.service,
+    Time: step => step.time && time(step.time),
+  };
   return [
     h('div.toolbar', range(), toggle('backwards', 'Where it came from')),
-    answer(query('flow-spread', question, {live: false}), spread => [
+    answer(query('flow-spread', question, {live: false}), (/** @type {Spread} */ spread) => [
       !spread.complete && note('warn', 'The flow log is incomplete, so VMs may be missing.'),
-      table(asTree(spread.steps), {
-        VM: ({name, depth}) => ['\u2003'.repeat(depth), depth > 0 && arrow, h('b', name)],
-        Service: step => step.service,
-        Time: step => step.time && time(step.time),
-      }),
+      table(asTree(spread.steps), columns),
       h(
         'p.dim',
         `The rules now allow connections ${backwards ? 'from' : 'to'} `,
