@@ -34,6 +34,7 @@ enum test_purpose {
 	TEST_FOR_TRACE,
 	/* As on request, even if the policy asserts nothing. */
 	TEST_FOR_REPORT,
+	TEST_FOR_INCIDENT, /* likewise, but with the present quarantines and blocks */
 };
 
 /* Tests the texts with TEST_IN_PASSING. The cache, which lives in the arena, gets their policy.

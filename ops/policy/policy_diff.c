@@ -866,7 +866,7 @@ int proof_inputs_read(const struct dfw_context *context, const struct dated_poli
 		if (r == 0)
 			r = retag_vports(scratch, &given->retagged, &given->tag_changes,
 					 &pair->analysis);
-		if (r == 0 && purpose != TEST_FOR_TRACE)
+		if (r == 0 && purpose != TEST_FOR_TRACE && purpose != TEST_FOR_INCIDENT)
 			forget_incidents(scratch, &pair->analysis.inputs[SIDE_AFTER]);
 		*list_push(scratch, &analysis->variants) = pair->analysis.inputs[SIDE_AFTER];
 	}
@@ -875,7 +875,8 @@ int proof_inputs_read(const struct dfw_context *context, const struct dated_poli
 	analysis->facts = (struct proof_facts){.is_offline = inventory->is_offline,
 					       .modes = inventory->modes};
 	if (!inventory->is_offline && purpose != TEST_FOR_TRACE &&
-	    (purpose == TEST_FOR_REPORT || asserts_denial(analysis->variants.items[0].policy)))
+	    (purpose == TEST_FOR_REPORT || purpose == TEST_FOR_INCIDENT ||
+	     asserts_denial(analysis->variants.items[0].policy)))
 		assertions_find_kept_flows(context->instance, scratch, inventory,
 					   purpose != TEST_IN_PASSING, &analysis->facts);
 	return 0;

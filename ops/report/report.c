@@ -268,6 +268,11 @@ static int add_rules_and_assertions(struct reporting *work)
 	return 0;
 }
 
+static enum test_purpose purpose_of(const struct reporting *work)
+{
+	return report_is_of_incident(work->arguments->sum_by) ? TEST_FOR_INCIDENT : TEST_FOR_REPORT;
+}
+
 static int read_active_policy(struct reporting *work, struct proof_inputs *inputs)
 {
 	const struct policy_test_arguments active = {};
@@ -281,7 +286,7 @@ static int read_active_policy(struct reporting *work, struct proof_inputs *input
 		return r;
 	work->has_policy_changed = generation != work->checked_generation;
 	work->report->generation = texts.generation;
-	return proof_inputs_read(work->context, &texts, &active, TEST_FOR_REPORT, inputs);
+	return proof_inputs_read(work->context, &texts, &active, purpose_of(work), inputs);
 }
 
 static int read_given_policy(struct reporting *work)
@@ -292,7 +297,7 @@ static int read_given_policy(struct reporting *work)
 	int r = policy_find_texts(work->context, work->arena, &given.policy, given.vports, &texts);
 
 	if (r == 0)
-		r = proof_inputs_read(work->context, &texts, &given, TEST_FOR_REPORT,
+		r = proof_inputs_read(work->context, &texts, &given, purpose_of(work),
 				      &work->inputs);
 	if (r < 0)
 		return r;

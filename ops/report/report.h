@@ -145,6 +145,13 @@ RECORD_DECLARE(segmentation_report, SEGMENTATION_REPORT_FIELDS);
 
 OPERATION_DECLARE(report, report_arguments, segmentation_report);
 
+/* A report by the tag of a quarantine proves what the present ones leave open. Any other report
+ * leaves them out. */
+static inline bool report_is_of_incident(const char *sum_by)
+{
+	return sum_by && strstr(sum_by, POLICY_QUARANTINE);
+}
+
 /* ---- report_cells.c -------------------------------------------------------------------------- */
 
 /* Adds the names of the rules that open the cell, or may do so, to the set. */

@@ -785,10 +785,14 @@ static void write_method(const struct page *page)
 		   "packet that could begin a flow, at all times from now on. This is proved from "
 		   "the compiled rules, and does not rest on observed traffic.</li>\n"
 		   "<li>A service is open if it passes between at least one pair of the two zones, "
-		   "at some time. A way through a third machine is two paths.</li>\n"
-		   "<li>Blocks and quarantines are left out. So is what passes without a rule: "
-		   "replies, related flows, and the ARP, neighbour discovery and DHCP of a vport's "
-		   "profile. A machine outside is known only by its source address.</li>\n");
+		   "at some time. A way through a third machine is two paths.</li>\n");
+	html(page,
+	     "<li>%s what passes without a rule: "
+	     "replies, related flows, and the ARP, neighbour discovery and DHCP of a vport's "
+	     "profile. A machine outside is known only by its source address.</li>\n",
+	     report_is_of_incident(page->report->sum_by)
+		     ? "The present blocks and quarantines count. The report leaves out"
+		     : "Blocks and quarantines are left out. So is");
 	if (page->report->since && !page->report->traffic_complete)
 		html(page, "<li>The flow log does not cover the whole period, so a service without "
 			   "logged use may still be needed.</li>\n");

@@ -3,6 +3,7 @@
  * on. VM n runs on host n % 3. Each ten VMs are an application, which may call the next one. */
 #define PER_PROCESS thread_local
 #include "common/base/arena.h"
+#include "common/encoding/record.h"
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 #include "selftests/support/world/world.h"
@@ -213,6 +214,30 @@ static void test_worm(void)
 		CHECK(!calls(ANALYST, 3, SSH));
 		CHECK(does("block 10.77.3.94 --force=covered-vport") && !calls(ANALYST, 1, SSH));
 		CHECK(does("unblock 10.77.3.94") && calls(ANALYST, 1, SSH));
+	}
+	TEST("the report proves what the quarantine leaves open")
+	{
+		const char *report = "-j report --by dfw-quarantine";
+		const json_t *cell, *cells;
+		const char *open = "";
+		size_t i;
+
+		CHECK(does(report));
+		cells = json_object_get(arena_take_json(&arena, json_within(printed)), "cells");
+		json_array_foreach (cells, i, cell) {
+			const json_t *services = json_object_get(cell, "services");
+			const char *from = json_text(cell, "from"), *to = json_text(cell, "to");
+
+			if (json_array_size(services) &&
+			    (begins_with(from, "yes") || begins_with(to, "yes")))
+				open = text("%s%s>%s %zu %s; ", open, from, to,
+					    json_array_size(services),
+					    json_text(json_array_get(services, 0), "ports"));
+		}
+		if (!CHECK(streq(
+			    open,
+			    "yes: worm>(untagged) 1 tcp 8007; (untagged)>yes: worm 1 tcp 22; ")))
+			printf("# %s\n", open);
 	}
 	TEST("a strict quarantine has no exception, and outlasts another incident")
 	{
