@@ -409,10 +409,14 @@ static void follow_status(const struct machine *restored)
 	status = json_within(printed);
 	json_array_foreach (json_object_get(status, "problems"), i, problem) {
 		const char *name = json_text(problem, "name"), *advice = json_text(problem, "text");
+		const bool is_restored =
+			restored && streq(json_text(problem, "subject"), restored->name);
 
+		if (streq(name, "vm-doubtful"))
+			operator_runs(quoted_part(advice, is_restored ? 1 : 2));
 		if (!streq(name, "settings-missed"))
 			continue;
-		if (restored && streq(json_text(problem, "subject"), restored->name))
+		if (is_restored)
 			operator_runs(
 				text("%s %s", quoted_part(advice, 2), quoted_part(advice, 1)));
 		else
@@ -989,7 +993,8 @@ static bool only_names_are_criticised(void)
 	return true;
 }
 
-/* The simulated uplink is a veth, which status takes for a guest's device. */
+/* The simulated uplink is a veth, which status takes for a guest's device. And
+ * probe_at_random() makes the VMs scan each other. */
 static void check_status(void)
 {
 	_cleanup_json_ json_t *status = operator_asks("status");
@@ -997,7 +1002,8 @@ static void check_status(void)
 	size_t i;
 
 	json_array_foreach (json_object_get(status, "problems"), i, problem)
-		if (!streq(json_text(problem, "name"), "unguarded"))
+		if (!streq(json_text(problem, "name"), "unguarded") &&
+		    !streq(json_text(problem, "name"), "scanner"))
 			refuse(problem, "status warns");
 }
 
