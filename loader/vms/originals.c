@@ -365,7 +365,7 @@ static const char *describe_closed_copy(struct arena *arena, const struct vport_
 
 struct string_map originals_doubtful(struct db *db, struct arena *arena)
 {
-	_cleanup_selection_ struct vport_selection selection = {};
+	_cleanup_selection_ struct vport_selection selection = {.only_own = true};
 	_cleanup_cursor_ struct vport_cursor cursor = {};
 	_cleanup_dict_ struct string_set told = {};
 	struct string_map notices = {};

@@ -26,7 +26,7 @@ bool original_is_among(const struct vport_spec *spec, const struct string_set *v
 /* Brings the borrowed settings up to date, or ends a doubt. Returns as spec_read(). */
 [[nodiscard]] int original_renew(const struct vport_editor *editor, struct vport_spec *spec);
 
-/* Returns a sentence for each doubtful VM of any host, by the VM's name. */
+/* Returns a sentence for each doubtful VM of this host, by the VM's name. */
 struct string_map originals_doubtful(struct db *db, struct arena *arena);
 
 #endif

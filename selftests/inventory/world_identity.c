@@ -709,6 +709,8 @@ static void test_settling(void)
 		CHECK(shows("vm show wasp",
 			    "doubtful*may be wasp*vm settle*tags.env test original"));
 		CHECK(shows("vm list", "wasp (doubtful)"));
+		CHECK(fails("status", 1, "vm-doubtful") &&
+		      !has_words(printed, "vm-doubtful*vm-doubtful"));
 		settle(guest, false);
 		check_all();
 		CHECK(does("status") && !strstr(printed, "settings-missed"));
