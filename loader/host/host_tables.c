@@ -203,6 +203,19 @@ static void write_management(FILE *file, const struct config *config)
 				prefix_format(&address, bits, text));
 }
 
+/* Says in nft's usual words which devices a rule's masked indices stand for. */
+static void write_device_comment(FILE *file, const struct host_devices *devices, const char *key)
+{
+	constexpr int names_max = 90; /* nft takes comments of 128 bytes */
+	int length = 0;
+
+	fprintf(file, " comment \"%s { lo", key);
+	list_for_each (device, &devices->list)
+		if (device->filtered && nft_can_quote(device->name) && length < names_max)
+			length += fprintf(file, ", %s", AS_BYTES(device->name));
+	fputs(length < names_max ? " }\"" : ", .. }\"", file);
+}
+
 /* Accepts the packets that the datapath has judged. Devices are given by index, since a new device
  * may have a known name. */
 static void write_filtered_devices(FILE *file, const struct host_devices *devices, const char *key)
@@ -218,7 +231,9 @@ static void write_filtered_devices(FILE *file, const struct host_devices *device
 	list_for_each (device, &devices->list)
 		if (device->filtered)
 			fprintf(file, ", " NFT_INDEX_FORMAT, nft_index(device->ifindex));
-	fputs(" } accept\n", file);
+	fputs(" } accept", file);
+	write_device_comment(file, devices, key);
+	fputc('\n', file);
 }
 
 /* In a VRF, `iif` is the VRF, and `sdif` the device that the packet came in by. The host's packets
