@@ -123,11 +123,12 @@ scenario() {
     applies rule del extra
     applies quarantine vm3
     applies unquarantine vm3
+    reads quarantine list
     changes flow kill --vport vm2
     changes flow kill --force
 
-    changes vport apply vports --dry-run
-    changes vport apply vports
+    changes vport apply vports --force=undone-work --dry-run
+    changes vport apply vports --force=undone-work
     changes vport del spare
     changes uplink add later0 @3
     changes uplink set later0 --hook generic @3
@@ -371,7 +372,7 @@ own_only() {
 vport set vm2 --tag app=bastion
 vport del vm2
 vport add x --dev none0 --mac 02:00:00:00:99:02 --host b
-vport apply vports
+vport apply vports --force=undone-work
 flow kill --vport vm2
 block 192.0.2.1 --host b
 uplink add later0 --host b
@@ -397,7 +398,7 @@ keeps_its_vm() {
     for line in "--dev tap9 --mac ${VM_MAC[2]}" "--dev tap2 --mac 02:00:00:00:99:03"; do
         echo "vm2 $line" >stale
         refuses 2 "running VM on tap2" ctl_on a vport apply stale &&
-            works a vport apply stale --force=running-vm --dry-run &&
+            works a vport apply stale --force=running-vm,undone-work --dry-run &&
             works b vport on tap2 || return 1
     done
 }
@@ -434,6 +435,7 @@ audit
 report
 vport on tap3
 bridge list
+flow spread vm3 --since 1h
 cluster status
 sync status --host a
 sync status --counters --host a
@@ -444,6 +446,8 @@ migrate rollback vm3
 migrate activate vm3
 END
     RUN[cluster maintenance]=1 RUN[cluster takeover]=1 RUN[vport grant]=1
+    RUN[vm settle]=1 RUN[cluster site]=1
+    works a vm settle --same --all && saying ctl_on a cluster site east || return 1
     works a cluster maintenance c --reason disk --for 1h && works a cluster maintenance c --end &&
         works a vport grant vm3 && works a cluster takeover --host b
 }
@@ -512,7 +516,7 @@ complete() {
     local name others="top|watch|capture|api [a-z]+|vport (adopt|confirm)|version|help"
     others+="|cluster (init|invite|pending|request|join|revoke|rotate|store|leave)"
     others+="|cluster (forget|renew|address|adopt)|backup|restore|login|logout|feed [a-z]+"
-    others+="|token resume"
+    others+="|token resume|cluster recover"
     ((${#KNOWN[@]} > 60)) || because "the help lists ${#KNOWN[@]} commands" || return 1
     for name in "${!KNOWN[@]}"; do
         [[ ${RUN[$name]:-} || $name =~ ^($others)$ ]] ||

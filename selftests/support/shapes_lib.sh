@@ -305,6 +305,7 @@ also_routed() {
 # Acts as dfw-guard.service after a boot, when all devices are in the default group. The host itself
 # stays reachable, and learns no neighbour by ARP.
 boots() {
+    h link del tap3 && card 3 && fix_neighbours again || return 1 # it has had the blocker
     batch "$HOST" "link set tap1 group default" "link set tap2 group default" &&
         in_host nft flush ruleset && third open && in_host nft -f "$STATE/guard.nft" && shut &&
         probe shut "$WIRE" "${VM[1]}" "${PUBLIC[@]}" && probe open "$WIRE" "$HOST" 198.51.100.1 &&
