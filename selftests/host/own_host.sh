@@ -297,8 +297,8 @@ comes_late() {
 }
 it "a bridge that comes after a boot is never open, except to management" comes_late
 managed() {
-    from_manager && quiet block 10.79.0.3 && from_manager && quiet unblock 10.79.0.3 &&
-        quiet vport del late
+    from_manager && quiet block 10.79.0.3 --force=void-denial && from_manager &&
+        quiet unblock 10.79.0.3 && quiet vport del late
 }
 it "neither the policy nor a block locks out management" managed
 

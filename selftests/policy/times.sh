@@ -138,8 +138,8 @@ it "policy lint and diff do not complain about a block" linted
 managed() {
     printf '[daemon]\nmanagement = %s\n' "$WIRE_IP" >"$TMP/dfwd.conf" && dfwd_end TERM &&
         dfwd_start -c "$TMP/dfwd.conf" &&
-        policy "none: drop" && ctl block "$WIRE_IP" && from "$WIRE_IP" 7000 &&
-        not_from "$OTHER" 7000
+        policy "none: drop" && ctl block "$WIRE_IP" --force=void-denial &&
+        from "$WIRE_IP" 7000 && not_from "$OTHER" 7000
 }
 it "a management address gets through despite rules and blocks" managed
 other() {
