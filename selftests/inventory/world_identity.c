@@ -49,6 +49,7 @@ struct guest {
 	bool exists, is_quarantined;
 	enum standing standing;
 	struct guest *original; /* of a copy in a rehearsal */
+	const char *former_id;	/* before its last restore */
 	const char *tap_name;
 	uint32_t tap;
 };
@@ -440,12 +441,18 @@ static void settle(struct guest *guest, bool is_same)
 	tell(text("settle %s as %s", guest->name, is_same ? "the same" : "new"));
 	CHECK(operates(text("vm settle %s %s", is_same ? "--same" : "--new", id_of(guest))));
 	guest->standing = is_same ? TAGGED : STRANGER;
-	guest->is_quarantined &= is_same;
+	/* It keeps the other VM's MAC, so its next restore would share that one's quarantine. */
+	if (!is_same && guest->is_quarantined) {
+		guest->is_quarantined = false;
+		check_guest(guest);
+		CHECK(operates(text("unquarantine %s", guest->former_id)));
+	}
 }
 
 /* The restored guest has a new id. Without its UUID, only its MAC tells who it may be. */
 static void restore_anew(struct guest *guest, bool keeps_uuid)
 {
+	guest->former_id = id_of(guest);
 	guest->host = live_host();
 	guest->number = ++last_number;
 	if (!keeps_uuid || guest->platform == LIBVIRT)
