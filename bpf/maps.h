@@ -361,13 +361,6 @@ struct {
 } bypass_counts SEC(".maps");
 
 struct {
-	__uint(type, BPF_MAP_TYPE_ARRAY);
-	__uint(max_entries, 1);
-	__type(key, __u32);
-	__type(value, struct dfw_guard_drops);
-} guard_drops SEC(".maps");
-
-struct {
 	__uint(type, BPF_MAP_TYPE_PERCPU_ARRAY);
 	__uint(max_entries, DFW_MAX_UPLINKS);
 	__type(key, __u32);

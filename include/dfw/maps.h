@@ -80,12 +80,6 @@
  * no datapath (loader/hooks/blocker.h). */
 #define DFW_BLOCKER_SUFFIX "%blocked"
 
-/* The packets that the blocker has dropped for the guards. */
-struct dfw_guard_drops {
-	__u64 bridged;
-	__u64 routed;
-};
-
 /* Raise this when a map changes its shape or meaning. A new member in `reserved` (see
  * <dfw/types.h>) needs no new version. */
 #ifndef DFW_LAYOUT_VERSION /* the upgrade test builds a later version */

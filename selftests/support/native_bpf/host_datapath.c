@@ -55,7 +55,6 @@ void host_begin(void)
 	HOST_MAP(bypass_lease);
 	HOST_MAP(bypass_ports);
 	HOST_MAP(bypass_counts);
-	HOST_MAP(guard_drops);
 	HOST_MAP(path_outcomes);
 	HOST_MAP(steered_rules);
 	HOST_MAP(steered_devices);
