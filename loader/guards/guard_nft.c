@@ -8,7 +8,6 @@
 #include "common/base/hash.h"
 #include "common/base/log.h"
 #include "loader/guards/guard_parts.h"
-#include "loader/hooks/filters.h"
 
 constexpr int VERSION_TRIES = 5;
 
@@ -108,13 +107,8 @@ static int hold_guard_table(struct bridge_guard *guard, size_t i, const char *te
 	if (r == -EAGAIN)
 		return fail(r, "another program keeps changing the table %s %s", table->family,
 			    name);
-	guard->tables[i].held = hash;
-	if (r < 0) {
-		nft_release(table->protocol, name);
-		log_warning("the table %s %s cannot be copied, so a flush of nftables interrupts "
-			    "it: %s",
-			    table->family, name, hooks_strerror(r));
-	}
+	/* `status` reports a failure, and notice_flush() tries again. */
+	guard->tables[i].held = r < 0 ? 0 : hash;
 	return 0;
 }
 
@@ -232,9 +226,13 @@ bool notice_flush(struct bridge_guard *guard)
 			guard->tables[i].absent = false;
 			any = true;
 		}
-		if (!guard->tables[i].text ||
-		    table_is_intact(table, name, guard->tables[i].version, guard->tables[i].sets))
+		if (!guard->tables[i].text)
 			continue;
+		if (table_is_intact(table, name, guard->tables[i].version, guard->tables[i].sets)) {
+			if (table->is_held && !guard->tables[i].held)
+				hold_guard_table(guard, i, guard->tables[i].text);
+			continue;
+		}
 		log_warning("somebody has changed the guard's table %s %s: dfwd restores it",
 			    table->family, name);
 		free(TAKE_PTR(guard->tables[i].text));

@@ -3,7 +3,7 @@
 
 #include <dfw/steering.h>
 
-#include "loader/kernel/nft.h"
+#include "loader/kernel/nft_hold.h"
 #include "common/base/log.h"
 #include "loader/guards/guard_parts.h"
 
@@ -187,6 +187,7 @@ struct guard_status_list bridge_guard_status(struct bridge_guard *guard, struct 
 	add_named_faults(guard, arena, &list);
 	guard->failed |= notice_flush(guard);
 	update_host_tables(guard);
+	add_named_fault(arena, &list, GUARD_OF_BRIDGE, nft_hold_fault(arena));
 	if (!tables_active(guard, GUARD_OF_HOST))
 		*list_push(arena, &list) = (struct guard_status){
 			.name = "input",

@@ -223,15 +223,17 @@ static int write_redirect_veth_table(uint32_t ifindex)
 	return commit_table(&batch, ifindex, false);
 }
 
+static int commit_held_table(struct nft_batch *batch, void *ifindex)
+{
+	return commit_table(batch, *(const uint32_t *)ifindex, true);
+}
+
 int redirect_veth_hold(uint32_t ifindex)
 {
 	char table[REDIRECT_VETH_TABLE_LEN];
-	struct nft_batch batch;
-	const int r = nft_hold_begin(&batch, NFPROTO_NETDEV, redirect_veth_table(ifindex, table));
 
-	if (r < 0)
-		return r;
-	return commit_table(&batch, ifindex, true);
+	return nft_hold_written(NFPROTO_NETDEV, redirect_veth_table(ifindex, table),
+				commit_held_table, &ifindex);
 }
 
 /* ---- The filters ----------------------------------------------------------------------------- */

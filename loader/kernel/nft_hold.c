@@ -10,6 +10,7 @@
 #include <linux/netfilter/nfnetlink.h>
 
 #include "common/base/arena.h"
+#include "common/base/dict.h"
 #include "common/base/util.h"
 #include "common/system/netlink.h"
 #include "loader/kernel/nft_hold.h"
@@ -25,6 +26,41 @@ static struct mnl_socket *owner;
 static void open_owner(void)
 {
 	netlink_watch(NETLINK_NETFILTER, 0, &owner);
+}
+
+/* ---- Failed copies --------------------------------------------------------------------------- */
+
+/* The errors by "FAMILY TABLE". dfwd's first thread makes copies too. */
+static DICT_OF(int) failures;
+static pthread_mutex_t failures_lock = PTHREAD_MUTEX_INITIALIZER;
+
+/* Returns `result`. */
+static int note_result(uint8_t family, const char *table, int result)
+{
+	char key[NAME_MAX + 8];
+
+	snprintf(key, sizeof(key), "%u %s", family, table);
+	pthread_mutex_lock(&failures_lock);
+	if (result < 0)
+		*dict_ensure(&failures, key, free) = result;
+	else
+		dict_remove(&failures, key);
+	pthread_mutex_unlock(&failures_lock);
+	return result;
+}
+
+const char *nft_hold_fault(struct arena *arena)
+{
+	const char *fault = nullptr;
+
+	pthread_mutex_lock(&failures_lock);
+	dict_for_each (error, &failures)
+		fault = arena_printf(arena,
+				     "a flush of nftables would open devices, since the table %s "
+				     "cannot be copied: %s",
+				     strchr(dict_key(error), ' ') + 1, strerror(-*error));
+	pthread_mutex_unlock(&failures_lock);
+	return fault;
 }
 
 /* ---- The copy's table ------------------------------------------------------------------------ */
@@ -84,6 +120,7 @@ void nft_sweep_copies(uint8_t family, const char *table)
 void nft_release(uint8_t family, const char *table)
 {
 	sweep_copies(family, table, owner != nullptr);
+	note_result(family, table, 0);
 }
 
 static void put_owned_table(struct nft_batch *batch)
@@ -92,7 +129,7 @@ static void put_owned_table(struct nft_batch *batch)
 			 htobe32(NFT_TABLE_F_OWNER));
 }
 
-int nft_hold_begin(struct nft_batch *batch, uint8_t family, const char *table)
+static int begin_copy(struct nft_batch *batch, uint8_t family, const char *table)
 {
 	static pthread_once_t once = PTHREAD_ONCE_INIT;
 	char name[NAME_MAX];
@@ -106,6 +143,18 @@ int nft_hold_begin(struct nft_batch *batch, uint8_t family, const char *table)
 	nft_batch_put(batch, NFT_MSG_DELTABLE, 0);
 	put_owned_table(batch);
 	return 0;
+}
+
+int nft_hold_written(uint8_t family, const char *table, nft_table_writer *write, void *data)
+{
+	struct nft_batch batch;
+	int r = begin_copy(&batch, family, table);
+
+	if (r == 0)
+		r = write(&batch, data);
+	if (r == -ENODEV) /* nothing is left to protect */
+		return r;
+	return note_result(family, table, r);
 }
 
 /* ---- Its contents ---------------------------------------------------------------------------- */
@@ -278,7 +327,7 @@ static int hold_once(uint8_t family, const char *table)
 
 	if (nft_rules_version(family, table, &before) < 0 || !before)
 		return -EAGAIN;
-	r = nft_hold_begin(&copier.batch, family, table);
+	r = begin_copy(&copier.batch, family, table);
 	if (r < 0)
 		return r;
 	r = copy_contents(&copier);
@@ -298,5 +347,10 @@ int nft_hold(uint8_t family, const char *table)
 
 	for (int tries = 0; tries < COPY_TRIES && r == -EAGAIN; tries++)
 		r = hold_once(family, table);
-	return r;
+	if (r == -EAGAIN)
+		return r;
+	/* An outdated copy could block what the original has opened. */
+	if (r < 0)
+		sweep_copies(family, table, owner != nullptr);
+	return note_result(family, table, r);
 }

@@ -2,6 +2,7 @@
 #ifndef DFW_LOADER_NFT_HOLD_H
 #define DFW_LOADER_NFT_HOLD_H
 
+#include "common/base/arena.h"
 #include "loader/kernel/nft.h"
 
 /*
@@ -17,11 +18,15 @@
 
 /* Copies the table, in place of an earlier copy. Its chains run just after the original's, which
  * must do no harm. Returns 0, -EAGAIN if the table is missing or changes, or another negative
- * errno. An earlier copy then stays. It logs nothing. */
+ * errno. Only with -EAGAIN does an earlier copy stay. It logs nothing. */
 [[nodiscard]] int nft_hold(uint8_t family, const char *table);
-/* Begins a transaction that replaces the copy by what the caller puts in. Returns 0 or a negative
- * errno. */
-[[nodiscard]] int nft_hold_begin(struct nft_batch *batch, uint8_t family, const char *table);
+/* Fills and commits a transaction. Returns 0 or a negative errno. */
+typedef int nft_table_writer(struct nft_batch *batch, void *data);
+/* Replaces the copy by what `write` puts in. Returns 0 or a negative errno. */
+[[nodiscard]] int nft_hold_written(uint8_t family, const char *table, nft_table_writer *write,
+				   void *data);
+/* Names a table whose latest copy has failed, or returns NULL. */
+const char *nft_hold_fault(struct arena *arena);
 /* Deletes the copies that have no owner. A ruleset that nft 1.0 has saved as JSON brings them. */
 void nft_sweep_copies(uint8_t family, const char *table);
 /* Deletes those, and our own. */

@@ -1,6 +1,7 @@
 // SPDX-License-Identifier: GPL-2.0
 /* Checks how soon dfwd notices the changes that the kernel does not announce. Many vports make sure
  * that the check without a cause, one a second, does not find them. */
+#define PER_PROCESS thread_local
 #include <sys/select.h>
 
 #include "selftests/support/dfwd_ctl.h"
@@ -54,6 +55,15 @@ int main(void)
 			CHECK(access(PINS "counters", F_OK) == 0);
 			poll(NULL, 0, 2000);
 		}
+	}
+	TEST("`status` fails while a flush of nftables would open a guarded bridge")
+	{
+		world->no_owned_tables = true;
+		kernel_add_device_of("br0", "bridge", 0);
+		CHECK(does("bridge guard br0"));
+		CHECK(fails("status", 1, "a flush of nftables would open devices*dfw-t"));
+		world->no_owned_tables = false;
+		CHECK(soon_shows("status", ""));
 	}
 	return host_end();
 }

@@ -313,7 +313,7 @@ static int run_nftables_batch(const struct nlmsghdr *begin)
 
 	if (strstr(mnl_attr_get_str(mnl_nlmsg_get_payload_offset(message, sizeof(*first))),
 		   "/held"))
-		return 0;
+		return world->no_owned_tables ? -EOPNOTSUPP : 0;
 	if (first->nfgen_family != NFPROTO_BRIDGE)
 		return -ENOENT;
 	kernel_delete_table();

@@ -90,6 +90,7 @@ struct world {
 	int64_t clock_offset_s; /* in selftests/support/world/: the error of the time of day */
 	bool disk_full;		/* files in /var/lib/dfw get no more blocks */
 	bool no_zones;		/* the host lacks the package tzdata */
+	bool no_owned_tables;	/* nftables refuses them */
 	bool disk_stuck;	/* renames and writes to databases fail there */
 	/* Faults of dfwd's bpf(2) calls, which then return ENOMEM: */
 	bool no_new_maps; /* no map can be created */
