@@ -48,11 +48,12 @@ static long log_bytes(void)
 	return atol(host_sql(SYNC_DB, "SELECT sum(length(line)) FROM log"));
 }
 
-static void check_refreshes(int nr, long one_list)
+/* `awaited` is what counts until a host returns. */
+static void check_refreshes(int nr, long one_list, long awaited)
 {
 	for (int i = 0; i < nr; i++) {
 		CHECK(refreshes());
-		CHECK_LT(log_bytes(), 3 * one_list);
+		CHECK_LT(log_bytes() - awaited, 3 * one_list);
 	}
 	printf("# one list: %ld bytes; in the end: %ld\n", one_list, log_bytes());
 }
@@ -168,7 +169,7 @@ int main(void)
 	TEST("after each refresh, the log is at most three times the list")
 	{
 		on(0);
-		check_refreshes(check_quickly() ? 6 : 100, one_list);
+		check_refreshes(check_quickly() ? 6 : 100, one_list, 0);
 		CHECK(has_only_lasting_blocks(0) && !reaches(UNBLOCKED, 1, 7000));
 	}
 	TEST("hosts that were away get the same blocks, and no restatement undoes the unblocking")
@@ -180,6 +181,20 @@ int main(void)
 			CHECK(has_only_lasting_blocks(i) &&
 			      soon_reaches(UNBLOCKED, i + 1, 7000, true));
 		CHECK(soon_shows("status", ""));
+	}
+	TEST("the list of a host that is away stays with its removal, and nothing accumulates")
+	{
+		on(1);
+		CHECK(refreshes());
+		poll(NULL, 0, 150000);
+		stop_syncd(1);
+		on(0);
+		check_refreshes(check_quickly() ? 4 : 100, one_list, 2 * one_list);
+		start_syncd(1);
+		CHECK(until(sees_all));
+		on(0);
+		poll(NULL, 0, 150000);
+		check_refreshes(2, one_list, 0);
 	}
 	TEST("a change of VMs that cannot be read fails `status`, until its host replaces it")
 	{
