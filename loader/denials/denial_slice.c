@@ -11,6 +11,7 @@ struct slicer {
 	const struct suspects *suspects;
 	struct arena *arena;
 	struct reach seen;	  /* its vports are in the slice */
+	bool *is_taken;		  /* by each rule's order, for the side that came last */
 	struct prefix_list named; /* an address of each prefix and each vport in the slice */
 };
 
@@ -88,8 +89,27 @@ static void take_rule(struct slicer *slicer, struct policy_slice *slice, const s
 	take_operands(slicer, slice, &rule->applied_to);
 }
 
-static bool is_in_focus(const struct slicer *slicer, const struct reach *reach)
+/* Whether each packet in the focus has a changed vport at one of its ends. */
+static bool is_focus_on_changed(const struct slicer *slicer)
 {
+	const struct reach *focus = slicer->suspects->focus;
+
+	if (focus[WHOLE_DENIALS].from[DFW_IN] || !focus[CHANGED_SENDERS].from[DFW_IN])
+		return false;
+	for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
+		if (bitmap_test(focus[CHANGED_SENDERS].from[direction], slicer->finder->outside) ||
+		    bitmap_test(focus[CHANGED_RECEIVERS].to[direction], slicer->finder->outside))
+			return false;
+	return true;
+}
+
+static bool is_in_focus(const struct slicer *slicer, enum change_side side, const struct rule *rule)
+{
+	const struct reach *reach;
+
+	if (is_focus_on_changed(slicer) && !rule_reaches_changed(slicer->finder, side, rule))
+		return false;
+	reach = reach_of_rule(slicer->finder, side, rule);
 	for (const struct reach *part = slicer->suspects->focus;
 	     part < slicer->suspects->focus + FOCUS_PARTS; part++)
 		for (int direction = 0; direction < DFW_DIRECTIONS; direction++)
@@ -97,6 +117,26 @@ static bool is_in_focus(const struct slicer *slicer, const struct reach *reach)
 			    reaches_meet(slicer->finder, reach, direction, part, DFW_OUT))
 				return true;
 	return false;
+}
+
+/* If vports change, both sides have the same rules. Were one taken on one side only, packets
+ * outside the focus would seem to change. */
+static void choose_rules(struct slicer *slicer, enum change_side side)
+{
+	const struct policy *whole = slicer->judged->policies[side];
+	const bool is_of_vports = slicer->judged->nr_changed > 0;
+
+	if (is_of_vports && slicer->is_taken)
+		return;
+	slicer->is_taken = arena_new(slicer->arena, bool, whole->nr_rules);
+	for (size_t i = 0; i < whole->nr_rules; i++) {
+		const struct rule *rule = whole->rules[i];
+
+		slicer->is_taken[i] = judged_rule_is_in_force(whole, rule) &&
+				      reach_has_service(&slicer->suspects->services, rule) &&
+				      (is_in_focus(slicer, side, rule) ||
+				       (is_of_vports && is_in_focus(slicer, !side, rule)));
+	}
 }
 
 static struct tier *empty_tier(struct slicer *slicer, struct policy_slice *slice,
@@ -130,23 +170,16 @@ static struct policy_slice slice_policy(struct slicer *slicer, enum change_side 
 	slice.policy->first = empty_tier(slicer, &slice, whole->first);
 	list_for_each (tier, &whole->tiers)
 		*list_push(slicer->arena, &slice.policy->tiers) = empty_tier(slicer, &slice, *tier);
+	choose_rules(slicer, side);
 	for (size_t i = 0; i < whole->nr_rules; i++) {
 		const struct rule *rule = whole->rules[i];
-		const struct reach *reach;
-		bool is_on_other_side;
 
-		if (!judged_rule_is_in_force(whole, rule) ||
-		    !reach_has_service(&slicer->suspects->services, rule))
-			continue;
-		/* If only one side had the rule, packets outside the focus would seem to change. */
-		is_on_other_side = slicer->judged->nr_changed &&
-				   is_in_focus(slicer, reach_of_rule(slicer->finder, !side, rule));
-		reach = reach_of_rule(slicer->finder, side, rule);
-		if (!is_on_other_side && !is_in_focus(slicer, reach))
+		if (!slicer->is_taken[i])
 			continue;
 		take_rule(slicer, &slice, rule);
 		if (slicer->suspects->needs_allowances && !rule_denies(rule))
-			reach_add(slicer->finder, &slicer->seen, reach);
+			reach_add(slicer->finder, &slicer->seen,
+				  reach_of_rule(slicer->finder, side, rule));
 	}
 	list_for_each (group, &whole->groups)
 		if ((*group)->built_in && !slice.groups[(*group)->index] && !group_size(*group))

@@ -163,7 +163,7 @@ static void add_prefix(const struct reach_finder *finder, const struct reach_sid
 }
 
 static void add_operand(const struct reach_finder *finder, struct reach_side *side,
-			const struct operand *operand, uint64_t *bits);
+			const struct operand *operand, uint64_t *bits, size_t words);
 
 static const uint64_t *reach_of_group(const struct reach_finder *finder, struct reach_side *side,
 				      const struct group *group)
@@ -176,12 +176,13 @@ static const uint64_t *reach_of_group(const struct reach_finder *finder, struct 
 	if (!*bits)
 		*bits = new_reach_bitmap(finder);
 	list_for_each (member, &group->members)
-		add_operand(finder, side, member, *bits);
+		add_operand(finder, side, member, *bits, finder->words);
 	return *bits;
 }
 
+/* `bits` has its full size, but only its first `words` become valid. */
 static void add_operand(const struct reach_finder *finder, struct reach_side *side,
-			const struct operand *operand, uint64_t *bits)
+			const struct operand *operand, uint64_t *bits, size_t words)
 {
 	struct model_prefix prefix;
 
@@ -190,9 +191,10 @@ static void add_operand(const struct reach_finder *finder, struct reach_side *si
 	else if (operand->kind == OPERAND_ANY_VPORT)
 		set_bits_below(bits, finder->outside);
 	else if (operand->kind == OPERAND_GROUP)
-		add_bits(bits, reach_of_group(finder, side, operand->group), finder->words);
+		add_bits(bits, reach_of_group(finder, side, operand->group), words);
 	else if (operand->kind != OPERAND_PREFIX && finder->outside)
-		add_bits(bits, vport_bitmap_of(&side->selectors, operand), side->selectors.words);
+		add_bits(bits, vport_bitmap_of(&side->selectors, operand),
+			 MIN(words, side->selectors.words));
 	if (finder->judged->forgets_revoked && operand_is_selector(operand))
 		set_bits_below(bits, finder->judged->nr_changed);
 	for (size_t n = 0; operand_prefix(operand, n, &prefix); n++)
@@ -200,15 +202,15 @@ static void add_operand(const struct reach_finder *finder, struct reach_side *si
 }
 
 static void find_list(const struct reach_finder *finder, struct reach_side *side,
-		      const struct operand_list *list, uint64_t *bits)
+		      const struct operand_list *list, uint64_t *bits, size_t words)
 {
 	bool only_negated = true;
 
-	memset(bits, 0, finder->words * sizeof(*bits));
+	memset(bits, 0, words * sizeof(*bits));
 	list_for_each (operand, list) {
 		if (operand->negated)
 			continue;
-		add_operand(finder, side, operand, bits);
+		add_operand(finder, side, operand, bits, words);
 		only_negated = false;
 	}
 	if (only_negated)
@@ -217,21 +219,19 @@ static void find_list(const struct reach_finder *finder, struct reach_side *side
 
 /* ---- Rules ----------------------------------------------------------------------------------- */
 
-const struct reach *reach_of_rule(struct reach_finder *finder, enum change_side which,
-				  const struct rule *rule)
+static const struct reach *find_reach(struct reach_finder *finder, enum change_side which,
+				      const struct rule *rule, size_t words)
 {
 	const uint64_t inbound = rule->direction == RULE_OUT ? 0 : UINT64_MAX;
 	const uint64_t outbound = rule->direction == RULE_IN ? 0 : UINT64_MAX;
 	struct reach_side *side = &finder->sides[which];
 	struct reach *reach = &finder->latest;
 
-	if (!finder->words)
-		begin_finding(finder);
-	find_list(finder, side, &rule->from, reach->from[DFW_IN]);
-	find_list(finder, side, &rule->to, reach->to[DFW_OUT]);
-	find_list(finder, side, &rule->applied_to, finder->scope);
-	find_list(finder, side, &rule->tier->applied_to, finder->scratch);
-	for (size_t word = 0; word < finder->words; word++) {
+	find_list(finder, side, &rule->from, reach->from[DFW_IN], words);
+	find_list(finder, side, &rule->to, reach->to[DFW_OUT], words);
+	find_list(finder, side, &rule->applied_to, finder->scope, words);
+	find_list(finder, side, &rule->tier->applied_to, finder->scratch, words);
+	for (size_t word = 0; word < words; word++) {
 		const uint64_t scope =
 			finder->scope[word] & finder->scratch[word] & finder->filtering[word];
 
@@ -239,6 +239,33 @@ const struct reach *reach_of_rule(struct reach_finder *finder, enum change_side 
 		reach->to[DFW_IN][word] = reach->to[DFW_OUT][word] & scope & inbound;
 	}
 	return reach;
+}
+
+const struct reach *reach_of_rule(struct reach_finder *finder, enum change_side side,
+				  const struct rule *rule)
+{
+	if (!finder->words)
+		begin_finding(finder);
+	return find_reach(finder, side, rule, finder->words);
+}
+
+bool rule_reaches_changed(struct reach_finder *finder, enum change_side side,
+			  const struct rule *rule)
+{
+	const size_t nr_changed = finder->judged->nr_changed;
+	const struct reach *reach = find_reach(finder, side, rule, nr_changed / 64 + 1);
+	const enum dfw_direction first = rule->direction == RULE_OUT ? DFW_OUT : DFW_IN;
+	const enum dfw_direction last = rule->direction == RULE_IN ? DFW_IN : DFW_OUT;
+
+	for (size_t word = 0; word <= nr_changed / 64; word++) {
+		const uint64_t changed =
+			word < nr_changed / 64 ? UINT64_MAX : (1ULL << nr_changed % 64) - 1;
+
+		if (changed & (reach->from[first][word] | reach->from[last][word] |
+			       reach->to[first][word] | reach->to[last][word]))
+			return true;
+	}
+	return false;
 }
 
 static bool bits_meet(const struct reach_finder *finder, const uint64_t *a, const uint64_t *b)

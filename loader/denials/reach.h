@@ -37,6 +37,10 @@ struct reach_finder {
 /* Returns the rule's reach, which is valid until the next call. */
 const struct reach *reach_of_rule(struct reach_finder *finder, enum change_side side,
 				  const struct rule *rule);
+/* Whether that reach has a vport that changes. It costs no more in a larger estate. Call it only
+ * after reach_of_rule(), whose result it overwrites. */
+bool rule_reaches_changed(struct reach_finder *finder, enum change_side side,
+			  const struct rule *rule);
 void reach_add(const struct reach_finder *finder, struct reach *sum, const struct reach *more);
 /* Whether `a` in one direction and `b` in another, or the same, can have a packet in common. */
 bool reaches_meet(const struct reach_finder *finder, const struct reach *a, enum dfw_direction of_a,
