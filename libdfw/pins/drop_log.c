@@ -2,7 +2,6 @@
 /* Writes and reads the drop log, a mapped file with the most recent dropped packets. */
 #include <fcntl.h>
 #include <netinet/icmp6.h>
-#include <netinet/tcp.h>
 #include <stdatomic.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -14,7 +13,6 @@
 #include "libdfw/pins/drop_log.h"
 #include "libdfw/pins/event_text.h"
 #include "common/base/fair_ring.h"
-#include "common/base/hash.h"
 #include "common/base/util.h"
 #include "libdfw/pins/wire.h"
 
@@ -32,20 +30,11 @@ struct drop_file {
 	struct drop_record records[DROP_LOG_RECORDS];
 };
 
-constexpr size_t RECENT_REPLIES = 1024;
-constexpr int64_t REPLY_PAUSE_US = 150'000'000; /* above TCP's longest retransmission timeout */
-
-struct dropped_reply {
-	uint64_t hash; /* of its vport, direction and key */
-	int64_t time_us;
-};
-
 struct drop_log {
 	struct drop_file *file;
 	/* chooses the position in the file for each new record; when all are used, the vport with
 	 * the most records loses its oldest */
 	struct fair_ring *positions;
-	struct dropped_reply replies[RECENT_REPLIES];
 };
 
 struct drop_position {
@@ -205,21 +194,6 @@ void drop_log_close(struct drop_log *log)
 	free(log);
 }
 
-/* A flow that the policy denies ends with its first dropped packet. The datapath therefore takes
- * its further replies for first packets. */
-static void recall_initiator(struct drop_log *log, struct dfw_event *event, int64_t time_us)
-{
-	const uint64_t hash = hash_bytes((uint64_t)event->slot << 1 | event->direction, &event->key,
-					 sizeof(event->key));
-	struct dropped_reply *known = &log->replies[hash % RECENT_REPLIES];
-	const bool is_syn = (event->tcp_flags & (TH_SYN | TH_ACK)) == TH_SYN;
-
-	if (known->hash == hash && time_us < known->time_us + REPLY_PAUSE_US && !is_syn)
-		event->initiator = !event->direction;
-	if (event->initiator != event->direction)
-		*known = (struct dropped_reply){hash, time_us};
-}
-
 /* `sequence` is 0 during the write, so a reader can detect a torn copy. */
 void drop_log_add(struct drop_log *log, const struct event_view *view, bool harmless)
 {
@@ -243,7 +217,6 @@ void drop_log_add(struct drop_log *log, const struct event_view *view, bool harm
 		memset(record->name, '.', 3);
 	record->packet = *packet;
 	record->packet.event.harmless = harmless;
-	recall_initiator(log, &record->packet.event, view->time_us);
 	__atomic_store_n(&record->sequence, sequence, __ATOMIC_RELEASE);
 	atomic_store_explicit(&log->file->last, sequence, memory_order_release);
 }

@@ -2,6 +2,7 @@
 /* Reads the datapath's ring buffer of events, adds names, and hands each event to the listeners. */
 #include <ctype.h>
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -15,12 +16,15 @@
 #include "loader/state/events.h"
 #include "loader/state/listener.h"
 #include "loader/kernel/maps.h"
+#include "common/base/hash.h"
 #include "common/base/log.h"
 #include "loader/state/vports.h"
 #include "libdfw/pins/view_pins.h"
 #include "common/base/util.h"
 
 #define CONSUME_AT_ONCE 8192 /* events per iteration of the event loop */
+
+constexpr int64_t REPLY_PAUSE_US = 150'000'000; /* above TCP's longest retransmission timeout */
 
 /* ---- Names of rules -------------------------------------------------------------------------- */
 
@@ -145,9 +149,25 @@ static const char *refused_name(const struct dfw_asked_name *name, char text[DFW
 	return text;
 }
 
+/* A flow that the policy denies ends with its first dropped packet. The datapath therefore takes
+ * its further replies for first packets. */
+static void recall_initiator(struct events *events, struct dfw_event *event, int64_t time_us)
+{
+	const uint64_t hash = hash_bytes((uint64_t)event->slot << 1 | event->direction, &event->key,
+					 sizeof(event->key));
+	struct dropped_reply *known = &events->replies[hash % RECENT_REPLIES];
+	const bool is_syn = (event->tcp_flags & (TH_SYN | TH_ACK)) == TH_SYN;
+
+	if (known->hash == hash && time_us < known->time_us + REPLY_PAUSE_US && !is_syn)
+		event->initiator = !event->direction;
+	if (event->initiator != event->direction)
+		*known = (struct dropped_reply){hash, time_us};
+}
+
 void events_tell(struct events *events, const struct dfw_event *event, size_t bytes)
 {
 	const struct vport *vport = events->vports->slots[event->slot];
+	struct dfw_packet_event drop;
 	char text[DFW_NAME_MAX];
 	struct event_view view = {
 		.event = event,
@@ -170,6 +190,12 @@ void events_tell(struct events *events, const struct dfw_event *event, size_t by
 	}
 	if (bytes >= sizeof(struct dfw_packet_event))
 		view.packet = (const struct dfw_packet_event *)event;
+	if (bytes == sizeof(drop) && event->reason != DFW_REASON_PASSED) {
+		drop = *view.packet;
+		recall_initiator(events, &drop.event, view.time_us);
+		view.packet = &drop;
+		view.event = &drop.event;
+	}
 	if (bytes >= sizeof(struct dfw_query_event)) {
 		view.asked = &((const struct dfw_query_event *)event)->name;
 		view.name = refused_name(view.asked, text);

@@ -28,6 +28,13 @@ struct rule_name {
 	char name[DFW_RULE_NAME_LEN];
 };
 
+constexpr size_t RECENT_REPLIES = 1024;
+
+struct dropped_reply {
+	uint64_t hash; /* of its vport, direction and key */
+	int64_t time_us;
+};
+
 struct events {
 	const struct instance *instance;
 	const struct object *object;
@@ -45,6 +52,7 @@ struct events {
 	unsigned int left;   /* events that this call of events_consume() may still take */
 	uint32_t heard;	     /* a bit for each type of flow event that some listener wants */
 	bool heard_reported; /* the datapath has the current `heard` */
+	struct dropped_reply replies[RECENT_REPLIES];
 };
 
 int events_open(struct events *events, const struct listening *listeners);

@@ -146,6 +146,12 @@ static void test_replies(void)
 		}
 		CHECK(shows("drops -v --port 7301", "open it again") && !strstr(printed, "`allow"));
 	}
+	TEST("the flow log has no attempt of the server to reach the client's port")
+	{
+		CHECK(shows("flow history --to vm1", "7301*denied"));
+		CHECK(does("-j flow history --from vm1 --to 10.77.0.20") &&
+		      or_show(!strstr(printed, "denied"), "flow history"));
+	}
 	TEST("the client's packets, and a new connection on the same ports, are no replies")
 	{
 		CHECK(!datagram(&stream, true, 10) && is_reply_at(7301, false));
