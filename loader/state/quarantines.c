@@ -36,22 +36,17 @@ const char *quarantines_tag(struct quarantines *quarantines, struct arena *arena
 	const struct vm_nic nic = vm_nic_of_spec(arena, spec);
 	const struct quarantine *quarantine = quarantine_find(&quarantines->index, &nic);
 	_cleanup_spec_ struct vport_spec *next = NULL;
-	const char *kind, *tag;
+	const char *tag;
 
 	if (!quarantine || spec_is_host(spec))
 		return NULL;
-	kind = quarantine->strict ? QUARANTINE_STRICT : QUARANTINE_USUAL;
-	/* The rules would take the text after a separator for another value of the tag. */
-	if (!quarantine->reason ||
-	    strstr(quarantine->reason, TAG_VALUE_SEPARATOR QUARANTINE_STRICT))
-		return kind;
-	tag = arena_printf(arena, "%s: %s", kind, quarantine->reason);
+	tag = quarantine_tag(arena, quarantine);
 	next = spec_copy(spec);
 	if (spec_tag_quarantine(next, tag) == 0 && spec_check_entry(next, spec) == 0)
 		return tag;
 	/* A reason for which the tags have no room must not hold the quarantine up. */
 	failure_forget();
-	return kind;
+	return quarantine->strict ? QUARANTINE_STRICT : QUARANTINE_USUAL;
 }
 
 int quarantines_cover(struct quarantines *quarantines, struct vport_spec *spec)

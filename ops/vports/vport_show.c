@@ -8,7 +8,6 @@
 #include "ops/cluster/cluster_records.h"
 #include "ops/rpc/instance.h"
 #include "ops/status/status_records.h"
-#include "ops/vports/quarantine.h"
 #include "ops/vports/vport_view.h"
 #include "policy/followed.h"
 #include "libdfw/store/recovery.h"
@@ -138,60 +137,6 @@ static bool is_reported_filtered(const struct vport_status *status, const char *
 	       status->state == VPORT_STATE_QUARANTINED;
 }
 
-/* Returns the tags with that of this quarantine, or without any such tag for NULL. */
-static struct string_map with_quarantine(struct arena *arena, const struct string_map *tags,
-					 const struct quarantined_vm *vm)
-{
-	struct string_map changed = {};
-	const char *value;
-
-	list_for_each (tag, tags)
-		if (!streq(tag->key, POLICY_QUARANTINE))
-			*list_push(arena, &changed) = *tag;
-	if (!vm)
-		return changed;
-	value = vm->strict ? QUARANTINE_STRICT : QUARANTINE_USUAL;
-	if (vm->reason)
-		value = arena_printf(arena, "%s: %s", value, vm->reason);
-	*list_push(arena, &changed) = (struct string_entry){POLICY_QUARANTINE, value};
-	return changed;
-}
-
-/* Puts the quarantine that counts last, as quarantine_find() chooses it. */
-static int by_precedence(const void *left, const void *right)
-{
-	const struct quarantined_vm *a = left, *b = right;
-
-	if (a->strict != b->strict)
-		return COMPARE(a->strict, b->strict);
-	return COMPARE(a->began, b->began);
-}
-
-/* The last report of a silent host lacks the quarantines that have begun or ended since. */
-static void correct_quarantines(const struct dfw_context *context, struct arena *arena,
-				struct vport_info_list *vports)
-{
-	_cleanup_dict_ DICT_OF(struct quarantined_vm) by_vport = {};
-	struct quarantined_vm_list held;
-
-	if (operation_invoke(quarantine_show, context, arena, &(struct empty){}, &held) < 0) {
-		failure_forget();
-		return;
-	}
-	list_sort(&held, by_precedence);
-	list_for_each (vm, &held)
-		list_for_each (name, &vm->vports)
-			dict_put(&by_vport, *name, vm);
-	list_for_each (vport, vports) {
-		struct string_map *tags = &vport->status.settings.tags;
-		const struct quarantined_vm *vm = dict_get(&by_vport, vport->name);
-
-		if (vport->status.state == VPORT_STATE_UNKNOWN &&
-		    (vm || quarantine_tag_lasts(string_map_get(tags, POLICY_QUARANTINE))))
-			*tags = with_quarantine(arena, tags, vm);
-	}
-}
-
 /* A host's report in the registry is current only while its dfwd watches the devices, and its
  * dfwsyncd reaches this host. The vports of any other host get the state "unknown". */
 static void mark_unwatched(const struct dfw_context *context, struct arena *arena, const char *own,
@@ -227,8 +172,6 @@ static void mark_unwatched(const struct dfw_context *context, struct arena *aren
 			status->attached = false;
 		}
 	}
-	if (dict_size(&unwatched))
-		correct_quarantines(context, arena, vports);
 }
 
 const struct operation operation_registry_list = {

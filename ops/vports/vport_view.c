@@ -8,6 +8,7 @@
 #include "ops/rpc/instance.h"
 #include "common/base/uuid.h"
 #include "ops/vports/vport_view.h"
+#include "policy/followed.h"
 
 void vport_reader_open(struct vport_reader *reader, const char *instance, bool reads_state)
 {
@@ -306,15 +307,23 @@ static bool any_contains(const struct string_list *list, const char *text)
 	return false;
 }
 
-bool vport_is_selected(const struct vport_info *vport, const struct string_list *selectors)
+struct vm_nic vport_info_nic(struct arena *arena, const struct vport_info *vport)
 {
 	const struct vport_settings *settings = &vport->status.settings;
-	const struct vm_nic given = {
-		.vport = vport->name, .vm = settings->vm, .vm_id = settings->vm_id};
-	_cleanup_arena_ struct arena arena = {};
-	const struct vm_nic nic = vm_nic_complete(&arena, given);
+	const struct vm_nic given = {.vport = vport->name,
+				     .id = string_map_get(&settings->tags, FOLLOW_ID_TAG),
+				     .vm = settings->vm,
+				     .vm_id = settings->vm_id};
 
-	return vm_selectors_match(selectors, &nic, &settings->tags);
+	return vm_nic_complete(arena, given);
+}
+
+bool vport_is_selected(const struct vport_info *vport, const struct string_list *selectors)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const struct vm_nic nic = vport_info_nic(&arena, vport);
+
+	return vm_selectors_match(selectors, &nic, &vport->status.settings.tags);
 }
 
 /* Whether the text is a selector that means the vport, or is in its name, an address or a tag. */

@@ -101,6 +101,8 @@ bool vport_page_wants(struct vport_page *page, const char *name, const char *hos
  * argument `match` was given. */
 bool vport_page_takes(struct vport_page *page, const struct vport_info *vport);
 
+/* Returns the vport as a part of its VM. It points into `vport` and the arena. */
+struct vm_nic vport_info_nic(struct arena *arena, const struct vport_info *vport);
 /* Whether one of the selectors of vm_selector.h means the vport. */
 bool vport_is_selected(const struct vport_info *vport, const struct string_list *selectors);
 

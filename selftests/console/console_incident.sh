@@ -227,7 +227,7 @@ brakes() {
         shows "when it returns" .outcome.bad && shows "quarantine unconfirmed" ".panel .badge" &&
         shows worm ".panel dd" &&
         holds "all('.banner').filter(one => one.textContent.includes('incomplete')).length == 1" &&
-        view vms && shows "quarantine unconfirmed" "td .badge" && press vm3 td &&
+        view "vms?find=quarantined" && shows "quarantine unconfirmed" "td .badge" && press vm3 td &&
         host_rise b && shows quarantined ".panel .badge" &&
         holds "!the('.banner.bad:not(.outcome)')" && closed "${VM[1]}" "${VM_IP[3]}" 5432 &&
         view "audit?operation=quarantine&user=ann" && shows vm3 tbody

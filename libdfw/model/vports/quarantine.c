@@ -10,6 +10,7 @@
 #include "libdfw/model/vports/quarantine.h"
 #include "libdfw/model/vports/vm_selector.h"
 #include "policy/followed.h"
+#include "policy/tag_values.h"
 
 RECORD_DEFINE(quarantine, QUARANTINE_FIELDS);
 
@@ -155,6 +156,17 @@ bool quarantine_request_selects(const json_t *request)
 	return !vm_selector_is_name(json_text_or(request, "name", "")) ||
 	       json_array_size(json_object_get(request, "more")) > 0 ||
 	       json_text(request, "incident") || json_is_true(json_object_get(request, "strict"));
+}
+
+const char *quarantine_tag(struct arena *arena, const struct quarantine *quarantine)
+{
+	const char *kind = quarantine->strict ? QUARANTINE_STRICT : QUARANTINE_USUAL;
+
+	/* The rules would take the text after a separator for another value of the tag. */
+	if (!quarantine->reason ||
+	    strstr(quarantine->reason, TAG_VALUE_SEPARATOR QUARANTINE_STRICT))
+		return kind;
+	return arena_printf(arena, "%s: %s", kind, quarantine->reason);
 }
 
 bool quarantine_tag_lasts(const char *tag)

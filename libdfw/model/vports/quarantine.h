@@ -78,6 +78,8 @@ const char *quarantine_at_peers(struct quarantine_index *index, const struct vm_
  * gets it then decides for all VMs, whereas a single VM's own host decides first. */
 bool quarantine_request_selects(const json_t *request);
 
+/* Returns the value of the tag POLICY_QUARANTINE, with the reason if a tag can have that. */
+const char *quarantine_tag(struct arena *arena, const struct quarantine *quarantine);
 /* Whether a value of the tag POLICY_QUARANTINE, or NULL, is one that only `unquarantine` ends. */
 bool quarantine_tag_lasts(const char *tag);
 /* Returns the reason within a value of that tag, or NULL. */

@@ -373,10 +373,32 @@ static void add_cluster_status(const struct syncd *d, const struct found_vport *
 	mark_operators_decision(d, found, arena, status);
 }
 
+/* The last report of a silent host lacks the quarantines that have begun or ended since. */
+static void correct_quarantine(struct quarantine_index *index, struct arena *arena,
+			       struct vport_info *vport)
+{
+	struct vport_settings *settings = &vport->status.settings;
+	const struct vm_nic nic = vport_info_nic(arena, vport);
+	const struct quarantine *quarantine = quarantine_find(index, &nic);
+	struct string_map tags = {};
+
+	if (!quarantine &&
+	    !quarantine_tag_lasts(string_map_get(&settings->tags, POLICY_QUARANTINE)))
+		return;
+	list_for_each (tag, &settings->tags)
+		if (!streq(tag->key, POLICY_QUARANTINE))
+			*list_push(arena, &tags) = *tag;
+	if (quarantine)
+		*list_push(arena, &tags) =
+			(struct string_entry){POLICY_QUARANTINE, quarantine_tag(arena, quarantine)};
+	settings->tags = tags;
+}
+
 /* Appends a vport to `list` in its packed form, if it matches the query's filter and falls on the
  * requested page. It is charged to `share` in any case, which also bounds the work. */
 static void offer_vport(const struct syncd *d, const struct found_vport *found,
-			struct vport_page *page, struct host_share *share, json_t *list)
+			struct quarantine_index *quarantines, struct vport_page *page,
+			struct host_share *share, json_t *list)
 {
 	const struct sync_vport *entry = &found->entry;
 	_cleanup_arena_ struct arena arena = {};
@@ -389,6 +411,8 @@ static void offer_vport(const struct syncd *d, const struct found_vport *found,
 	info.status.host = found->host->name;
 	add_cluster_status(d, found, &arena, &info.status.cluster);
 	info.status.cluster.learned_stale = info.status.learned_ips.nr && is_silent(found);
+	if (is_silent(found))
+		correct_quarantine(quarantines, &arena, &info);
 	packed = record_encode(packed_vport_info, &info);
 	share->bytes += json_string_length(packed);
 	if (vport_page_takes(page, &info) && json_array_append(list, packed) < 0)
@@ -419,6 +443,8 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 	_cleanup_(vport_page_end) struct vport_page page = vport_page_begin(&query->selection);
 	_cleanup_(collection_free) struct collection all = {.d = d};
 	_cleanup_(hostmap_free_with_values) struct hostmap shares = {};
+	_cleanup_quarantine_index_ struct quarantine_index quarantines = {
+		.list = &d->quarantines.logged.active};
 	json_t *list = must_have(json_array());
 	_cleanup_arena_ struct arena arena = {};
 
@@ -444,7 +470,7 @@ json_t *remote_list(const struct syncd *d, const struct registry_query *query)
 		if (!vport_page_wants(&page, found->name, found->host->name))
 			continue;
 		share = hostmap_ensure(&shares, found->entry.host, sizeof(*share));
-		offer_vport(d, found, &page, share, list);
+		offer_vport(d, found, &quarantines, &page, share, list);
 	}
 	return list;
 }
