@@ -16,8 +16,9 @@ static const char *const doubt_texts[][2] = {
 			   "come to include these addresses."},
 	[DOUBT_UNLISTED] = {"unlisted address",
 			    "The receiver accepts packets that are sent to its MAC address with "
-			    "another IP address, such as a broadcast. Give the rule the direction "
-			    "out, or name vports as its destination."},
+			    "another IP address, such as a broadcast. If it accepts everything, "
+			    "segment it too. Else give the rule the direction out, or name vports "
+			    "as its destination."},
 	[DOUBT_LEARNING] =
 		{"address learning",
 		 "A VM could learn an address that opens the path, as in a subnet that a "

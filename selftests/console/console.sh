@@ -53,7 +53,8 @@ focus() {
 }
 it "a click focuses a card and dims the rest" focus
 narrows() {
-    fill filter cache1 && holds "cards() == 'app cache'" &&
+    fill filter 'cache*' && holds "cards() == 'app cache'" && view map &&
+        fill filter cache1 && holds "cards() == 'app cache'" &&
         holds "the('select[aria-label^=Time]').focus() ?? 1" && browse key ArrowUp &&
         holds "location.hash == '#map?filter=cache1&last=5m' && ready() && card('cache')" &&
         view map

@@ -89,17 +89,23 @@ const STEPS = {
 function moveTable(entries, asked) {
   const select = [...new Set(entries.map(entry => entry.arguments?.vport).filter(Boolean))];
   const vports = select.length ? (query('vport-list', {select}).result ?? []) : [];
+  const vportOf = entry => vports.find(({name}) => name === entry.arguments?.vport);
+  const placeOf = entry =>
+    vportOf(entry) && [vportOf(entry).host, ' ', badge(vportOf(entry).state)];
   // An arrival is in the audit log only if a command has announced it.
-  const placeOf = ({arguments: values}) =>
-    vports
-      .filter(({name}) => name === values?.vport)
-      .map(({host, state}) => [host, ' ', badge(state)]);
+  const stepOf = entry => {
+    const {name, host = entry.host, state} = vportOf(entry) ?? {};
+    const isLast = entry === entries.findLast(one => one.arguments?.vport === name);
+    const hasArrived = isLast && host !== entry.host && state !== 'moving';
+    if (entry.operation === 'migrate-start' && hasArrived) return 'handed over, and arrived';
+    return STEPS[entry.operation] ?? entry.operation;
+  };
   return table(
     entries.toReversed(),
     {
       Time: entry => time(entry.time),
       VM: ({arguments: values}) => to({view: 'vms', vm: values?.vport}, values?.vport),
-      Step: entry => STEPS[entry.operation] ?? entry.operation,
+      Step: stepOf,
       Host: entry => [entry.host, entry.arguments?.to && ` → ${entry.arguments.to}`],
       Outcome: outcomeOf,
       'Now on': placeOf,

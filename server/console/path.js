@@ -121,11 +121,12 @@ function useOf({flows, used}) {
   return [count(flows, 'flow'), used && h('div.dim', used.join(', '))];
 }
 
-const SERVICE_COLUMNS = {
-  Service: ({name, ports}) => named(name, ports),
-  'Allowed by': ({rules}) =>
-    rules.map(name => h('div', name.includes('/') ? ruleLink(name) : name)),
-};
+const Service = ({name, ports}) => named(name, ports);
+const allowedBy = ({rules}) =>
+  rules.map(name => h('div', name.includes('/') ? ruleLink(name) : name));
+// The flows are those of the service, under whichever rule it had at their time.
+const OPEN_COLUMNS = {Service, 'Use in this period': useOf, 'Allowed now by': allowedBy};
+const POSSIBLE_COLUMNS = {Service, 'Allowed by': allowedBy};
 
 function flowTable({flows, denied, more_flows: more, traffic_since: since}) {
   return [
@@ -157,12 +158,8 @@ function details(path, question) {
     facts({From: end(cell.from, senders), To: end(cell.to, receivers)}),
     mayChange() && offers(path, question),
     path.denied.length > 0 && deniedTable(path.denied),
-    cell.services.length > 0 && [
-      h('h3', 'Open services'),
-      table(cell.services, {...SERVICE_COLUMNS, Use: useOf}),
-      h('p.dim', 'The use is that of the period, also under earlier rules.'),
-    ],
-    cell.possible && [h('h3', 'What else may pass'), table(cell.possible, SERVICE_COLUMNS)],
+    cell.services.length > 0 && [h('h3', 'Open services'), table(cell.services, OPEN_COLUMNS)],
+    cell.possible && [h('h3', 'What else may pass'), table(cell.possible, POSSIBLE_COLUMNS)],
     flowTable(path),
     rules.length > 0 && [
       h('h3', 'Rules'),

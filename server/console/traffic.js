@@ -63,15 +63,13 @@ export function connections(flows) {
   return [...found.values()];
 }
 
-// A filter in the address is a tag, an address or prefix, or else a name.
-export const endFilter = text =>
-  !text
-    ? {}
-    : text.includes('=')
-      ? {tag: text}
-      : /^[\d.]+(\/\d+)?$|:/.test(text)
-        ? {addr: text}
-        : {ends: [text]};
+// A single name may be that of any card. The server reads all else, as an address or a selector.
+export function endFilter(text) {
+  if (!text) return {};
+  if (/^[\d.]+(\/\d+)?$|^[\da-f]*:[\da-f:./]*$/i.test(text)) return {addr: text};
+  if (!/[=,*?[]/.test(text)) return {ends: [text]};
+  return isEditor() ? {addr: text} : {tag: text};
+}
 
 const GAPS = {
   away: 'dfwd was not running',
@@ -153,10 +151,10 @@ export const verdictChoice = () =>
   ]);
 
 export function historyTab({addr, port: number, verdict, ...values}) {
+  const {ends} = endFilter(addr);
   const filter = {
     ...filters(),
-    addr: null,
-    ...endFilter(addr),
+    ...(ends && {addr: null, ends}),
     port: number && (Number(number) || number),
     verdict,
   };
