@@ -97,8 +97,9 @@ static json_t *encode_request(const struct follow *follow, const struct operatio
 	/* Unless it leaves, a follower blocks a device before it deletes the vport. */
 	if (operation == OPERATION(vport_del) && !follow->leaves)
 		force.checks |= CHECK_QUARANTINE;
-	/* The platform has decided its guests' tags. */
-	if (operation == OPERATION(vport_set) || operation == OPERATION(vport_apply))
+	/* The platform has decided its guests' tags, and the members of its groups. */
+	if (operation == OPERATION(vport_set) || operation == OPERATION(vport_apply) ||
+	    operation == OPERATION(group_add))
 		force.checks |= CHECK_LOST_DENIAL;
 	if (firewall && firewall->is_replaced(follow))
 		force.checks |= CHECK_LOCKOUT;
