@@ -447,7 +447,8 @@ def the_plugin_answers_each_command_of_the_specification():
     assert [code("ADD", cniVersion="9.0.0"), code("ADD", {"CNI_CONTAINERID": ""}), code("OTHER"),
             code("ADD", network=None), code("ADD", {"CNI_ARGS": "K8S_POD_NAMESPACE=z"}),
             code("ADD", {"CNI_ARGS": "K8S_POD_NAMESPACE=z;K8S_POD_NAME=c;K8S_POD_UID=earlier"}),
-            code("STATUS"), code("STATUS", instance="none")] == [1, 4, 4, 7, 7, 11, None, 50]
+            code("STATUS", instance="none"), code("STATUS", probe=True),
+            code("STATUS", instance="none", probe=True)] == [1, 4, 4, 7, 7, 11, None, None, 50]
     # A program of XDP that passes all runs before dfw's, so the vport is open.
     libbpf = ctypes.CDLL("libbpf.so.1")
     program = libbpf.bpf_prog_load(6, None, b"GPL", struct.pack("BBhiBBhi", 0xb7, 0, 0, 2,
