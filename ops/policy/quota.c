@@ -13,6 +13,7 @@
 #include "libdfw/store/vports.h"
 #include "policy/compile/shares.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/identity_tags.h"
 #include "ops/policy/revisions.h"
 #include "common/base/sorted.h"
 
@@ -230,6 +231,9 @@ static int list_vports(struct arena *arena, const struct quota_state *state, con
 		struct policy_vport vport = vport_of_spec(cursor.spec);
 		const struct string_map *changes = tag_changes_of(state, vport.name);
 
+		/* Another tenant's guest could pose as one of this tier, to use up its share. */
+		if (vport_doubt(&vport))
+			continue;
 		vport.here = tier_selects_vport(request->tier, &vport);
 		if (!vport.here && !changes && !is_in_any(state->policy, &borrowed, &vport))
 			continue;

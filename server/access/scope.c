@@ -10,6 +10,7 @@
 #include "policy/address_list.h"
 #include "server/access/scope.h"
 #include "policy/compile/vport_bitmaps.h"
+#include "policy/identity_tags.h"
 #include "policy/language/words.h"
 
 ENUM_DEFINE(scope_kind, [SCOPE_GROUP] = "group", [SCOPE_SERVICE] = "service", [SCOPE_TIER] = "tier",
@@ -348,8 +349,10 @@ static bool is_editors_in(const struct vport_sorting *sorting, struct policy_vpo
 	network.vlan = 0;
 	vport.networks = &network;
 	vport.nr_networks = 1;
-	return editor_has_network(&sorting->scope->user->networks, network.name) ||
-	       editors_tier_at(sorting, &vport);
+	if (editor_has_network(&sorting->scope->user->networks, network.name))
+		return true;
+	/* A doubtful guest shows the tags of a VM that may be another tenant's. */
+	return !vport_doubt(&vport) && editors_tier_at(sorting, &vport);
 }
 
 /* Records the vport in the scope, and whether it is the editor's (`own`). Requests identify vports
