@@ -150,7 +150,7 @@ for_ports() {
         [[ $(generation_of a) == 1 ]] || return 1
     jq -se --arg file "$TMP/long.dfw" \
             'length == 1 and (.[0] | .valid == false and
-                (.errors[0] | .file == $file and (.text | test("65539 rules"))))' \
+                (.errors[0] | .file == $file and (.text | test("65541 rules"))))' \
             "$TMP/out" >/dev/null ||
         because "$(cat "$TMP/out")"
 }

@@ -1116,6 +1116,10 @@ static void test_namespaces(void)
 		CHECK(!guest_announces());
 		complete_migration_to_namespace();
 		CHECK(guest_is_cut_off());
+		/* That of its former id would close each later guest with its MAC. */
+		CHECK(does("unquarantine kubernetes/y/mover"));
+		settle();
+		CHECK(guest_is_cut_off());
 		operate("unquarantine", "");
 		CHECK(!guest_is_cut_off());
 	}
