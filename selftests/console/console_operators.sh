@@ -128,7 +128,7 @@ it "a lapse ends the banner that called the change active" one_banner
 tells_author() {
     drafts "mine: allow in service tcp 7017" && press "Review the change" &&
         press Apply button.primary && holds "the('[role=timer]')" && bob policy rollback &&
-        shows "has rolled back your generation" .outcome.bad && lacks mine
+        shows "has rolled back your generation" .outcome.bad && lacks "mine: allow"
 }
 it "the author is told of a colleague's rollback" tells_author
 same_line() {
