@@ -18,6 +18,17 @@ struct sibling_tags {
 	DICT_OF(char); /* by the result of vm_and_space() */
 };
 
+/* Any pod can claim to belong to a VM of KubeVirt. Only the ids of its NICs tell the guest itself.
+ * Returns "" for other platforms. */
+static const char *instance_of_vm(struct arena *arena, const struct vport_spec *spec)
+{
+	const char *id = tags_get(spec->tags, spec->nr_tags, FOLLOW_ID_TAG);
+
+	if (!id || !streq(tags_get(spec->tags, spec->nr_tags, FOLLOW_TAG), KUBE_FOLLOWER))
+		return "";
+	return arena_printf(arena, "%.*s", (int)followed_guest_length(id), id);
+}
+
 /* Returns NULL for a vport without a device, since any host of the cluster can send one here, with
  * tags and flows of its choice. */
 static const char *vm_and_space(struct arena *arena, const struct vport *vport)
@@ -26,8 +37,8 @@ static const char *vm_and_space(struct arena *arena, const struct vport *vport)
 
 	if (!vport->ifindex || spec_is_host(spec))
 		return NULL;
-	return arena_printf(arena, "%llx %s", (unsigned long long)spec->spaces[0],
-			    vm_nic_of_spec(arena, spec).vm_id);
+	return arena_printf(arena, "%llx %s %s", (unsigned long long)spec->spaces[0],
+			    vm_nic_of_spec(arena, spec).vm_id, instance_of_vm(arena, spec));
 }
 
 static const char *siblings_tag(const struct vport *vport)
