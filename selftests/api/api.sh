@@ -100,9 +100,10 @@ editors_flow_log() {
     cut_short() { far flow history --most 1 >out 2>&1 && grep -q '^incomplete' out; }
     DFW_TOKEN=$(ctl token add ed --role editor --tier own 2>/dev/null) &&
         echo 'tier own applied-to vport vm1 { r: allow in service http }' |
-        ctl policy apply - >out 2>&1 &&
-        says_no incomplete far flow history --port 1 && until_true 30 cut_short ||
-        because "$(cat out)"
+        ctl policy apply - >out 2>&1 || because "$(cat out)" || return 1
+    says_no incomplete far flow history --port 1 ||
+        because "$FAIL_REASON; the operator reads: $(ctl flow history --port 1)" || return 1
+    until_true 30 cut_short || because "$(cat out)"
 }
 it "an editor learns that the flow log is incomplete, although not why" editors_flow_log
 editors_dry_run() {

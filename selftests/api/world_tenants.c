@@ -786,8 +786,11 @@ int main(int argc, char **argv)
 
 		for (int round = 0; round < rounds; round++) {
 			run_round();
-			for (int v = 0; v < VPORTS; v++)
+			/* The next site has the same MACs. Only some VMs have settings to forget. */
+			for (int v = 0; v < VPORTS; v++) {
 				CHECK(does(TEXT("vport del %s", vports[v].name)));
+				dfwctl(TEXT("vm forget %s", vports[v].name));
+			}
 		}
 		/* An operation that is newly opened to editors needs a call above. */
 		open = access_operations(&texts, &tenants[0].editor);

@@ -189,6 +189,8 @@ tells_busy() {
         [[ $(ctl status) == *inspector-busy*vm2* ]] || because "${FAIL_REASON:-$(ctl status)}"
 }
 it "...and status names only the flooded vport" tells_busy
+restarts() { dfwd_end_on a TERM && dfwd_on a; }
+must "a new dfwd does not know of these drops, which would fail the status for a while" restarts
 
 hangs() {
     inspector_on a && is_green a && kill -STOP "${INSPECTORS[a]}" && is_down a &&
