@@ -83,7 +83,9 @@ static int take_writer_reply(struct control_call *call, const struct query *quer
 	const uint32_t writer = query_host(query);
 	struct syncd *d = call->daemon;
 
-	if (query_status(query) == -EACCES)
+	/* The writer limits the large requests of other hosts before it reads them. */
+	if (query_status(query) == -EACCES ||
+	    (query_status(query) == -EBUSY && !signatures_operator(d, d->cluster.host)))
 		return writer_fail(d, writer, -EPERM, "takes it only from operator hosts");
 	if (query_status(query) == -EBUSY)
 		return writer_fail(d, writer, -EBUSY, "is busy: try again");
