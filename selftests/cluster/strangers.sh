@@ -241,7 +241,8 @@ hears() {
     vm_on b 4 --tag app=late && listen "${VM[1]}" 7001 || return 1
     # The stolen host realises no policy. The error must name only that host.
     ! policy 'late: allow from tag app=late to any-vport service tcp 7001' &&
-        [[ $(<"$TMP/out") == *"host c has not activated"* && $(wc -l <"$TMP/out") == 1 ]] ||
+        [[ $(<"$TMP/out") == *"host c has not activated"* ]] &&
+        [[ $(grep -vc "warning: .* gets the policy later" "$TMP/out") == 1 ]] ||
         because "apply says: $(head -n 3 "$TMP/out")" || return 1
     until_true 30 opens "${VM[4]}" "${VM_IP[1]}" 7001 && closed "${VM[2]}" "${VM_IP[1]}" 7001
 }

@@ -812,7 +812,7 @@ refuses() {
 
 # Prints the whole enforced state. An error must not change it.
 enforced() {
-    ctl -j vport list | jq 'map(del(.flows, .half_open_evictions, .vm_stopped))'
+    ctl -j vport list | jq 'map(del(.flows, .live_flows, .half_open_evictions, .vm_stopped))'
     ctl -j policy show
     for vport in $(ctl -j vport list | jq -r '.[].name'); do
         ctl -j rules "$vport" | jq 'del(.. | .packets?, .bytes?, .flows?, .last_hit_ms?, .age_ms?)'

@@ -10,7 +10,8 @@ FLOWS=12000
 FIRST=20000
 
 # policy SETTINGS
-policy() { apply <<<"profile tested { $1 }
+policy() { apply <<<"profile tested { timeout udp-replied 1h; timeout udp-stream 1h
+$1 }
 default in drop
 default out allow"; }
 begin() { dfwd_start && policy "" && vport_add 1 --profile tested && pings "${VM[1]}" "$WIRE_IP"; }
