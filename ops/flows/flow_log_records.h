@@ -62,7 +62,7 @@ RECORD_DECLARE(flow_log_selection, FLOW_LOG_SELECTION_FIELDS);
 	F(optional_traffic_verdict, verdict, TENANT, "only with this verdict")                    \
 	F(u32, step_s, TENANT, "in place of rows, count the flows in periods of so many seconds", \
 	  .omit_empty = true)                                                                     \
-	F(optional_i64, page, VIEWER, "0, or the last `next_page`: lists all rows, in pages",     \
+	F(optional_i64, page, TENANT, "0, or the last `next_page`: lists all rows, in pages",     \
 	  .omit_empty = true)                                                                     \
 	F(u64, limit, TENANT, "at most so many rows (10000, or a whole page)")
 RECORD_DECLARE(flow_log_arguments, FLOW_LOG_ARGUMENTS_FIELDS);
