@@ -224,6 +224,7 @@ int change_gate_policy(const struct realised *realised, const struct policy_upda
 		return 0;
 	without_rules.nr_rules = 0;
 	judged.policies[AFTER_CHANGE] = policy;
+	judged.is_of_tenant = update->author.by_editor;
 	if (!realised->policy) {
 		judged.policies[BEFORE_CHANGE] = &without_rules;
 	} else if (!update->allow_lost_denial) {

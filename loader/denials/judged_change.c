@@ -17,13 +17,14 @@ static void take_addresses(struct policy_vport *vport, const struct policy_vport
 	vport->nr_spaces = from->nr_spaces;
 }
 
-/* Returns the new entry, or nullptr if one has this name. */
+/* Returns the new entry, or nullptr if one has this name or the vport does not count. */
 static struct judged_vport *add_judged(struct judged_change *judged, struct policy_vport before,
 				       struct policy_vport after, bool filters)
 {
 	struct judged_vport *vport;
 
-	if (hash_table_find_name(&judged->names, before.name))
+	if (hash_table_find_name(&judged->names, before.name) ||
+	    (judged->is_of_tenant && vport_doubt(&before)))
 		return nullptr;
 	hash_table_add_name(judged->arena, &judged->names, before.name,
 			    arena_copy(judged->arena, &judged->vports.nr, sizeof(size_t)));
