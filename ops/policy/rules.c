@@ -17,6 +17,7 @@
 #include "ops/policy/revisions.h"
 #include "policy/compile/membership.h"
 #include "policy/followed.h"
+#include "policy/identity_tags.h"
 #include "policy/language/model.h"
 
 static json_t *encode_rate(const void *value)
@@ -271,6 +272,18 @@ static void clear_foreign_rules(const struct rule_reading *reading, const struct
 			rules[i].info.id = 0;
 }
 
+/* A doubtful guest has the denials of its original's tenant, but may be another tenant's. */
+static bool is_borrowed_from_tenant(const struct policy *policy, const struct vport_spec *spec,
+				    uint32_t id)
+{
+	const struct rule *rule;
+
+	if (!spec || !tags_get(spec->tags, spec->nr_tags, DOUBT_TAG))
+		return false;
+	rule = policy_rule_by_id(policy, id);
+	return rule && tier_is_delegated(rule->tier);
+}
+
 /* Adds the vport's rules to the sums, or as a section to the result. */
 static int read_rules_of_vport(const char *instance, const char *vport, void *data)
 {
@@ -299,6 +312,9 @@ static int read_rules_of_vport(const char *instance, const char *vport, void *da
 			struct active_rule rule;
 
 			if (!rules[i].info.id || rules[i].info.dormant)
+				continue;
+			if (reading->sums &&
+			    is_borrowed_from_tenant(reading->policy, spec, rules[i].info.id))
 				continue;
 			rule = describe_rule(&scratch, direction, i, &rules[i]);
 			if (reading->sums) {
