@@ -110,17 +110,19 @@ tidy() {
 # Byte order (__be16, __be32) and address spaces, which the compiler does not tell apart.
 # Each file gets its own process: sparse carries state from one file to the next, and then fails
 # on the second file that includes GLib. tools/sparse.h teaches it the words of C23. It cannot learn
-# attributes in brackets, so it reads a copy of the sources without them.
+# the new syntax, so it reads a copy of the sources that tools/sparse.sed has rewritten.
 check_sparse() {
     local copy found
     copy=$(mktemp -d /tmp/dfw-lint.XXXXXX) || return 1
     named '*.c' '*.h' | xargs cp --parents -t "$copy" && ln -sr "$BUILD" "$copy/$BUILD" &&
-        grep -rlF '[[' "$copy" | xargs -r sed -i -E 's/\[\[[a-z_:]+(\([^]]*\))?\]\]//g'
+        find "$copy" -name '*.[ch]' -exec sed -i -E -f tools/sparse.sed {} + &&
+        touch "$copy/stdckdint.h"
     found=$(cd "$copy" && named 'libdfw/*.c' 'loader/*.c' 'ctl/*.c' 'export/*.c' 'follow/*.c' \
         'common/*.c' 'import/*.c' 'ops/*.c' 'server/*.c' |
         xargs -P "$JOBS" -n 1 sparse -D__CHECK_ENDIAN__ -Dmax_align_t=long -Wno-decl \
         -include tools/sparse.h "${INCLUDES[@]/-isystem/-I}" "${DEFINES[@]}" 2>&1 |
-        grep -v -e "^$BUILD/" -e ': note: in included file')
+        grep -v -e "^$BUILD/" -e ': note: in included file' \
+            -e 'no identifier for function argument') # C23 allows that
     rm -rf "$copy"
     [[ -z $found ]] || { echo "$found"; return 1; }
 }
