@@ -786,7 +786,7 @@ int main(int argc, char **argv)
 
 		for (int round = 0; round < rounds; round++) {
 			run_round();
-			/* The next site has the same MACs. Only some VMs have settings to forget. */
+			/* The next site has the same MACs. Not every VM has settings. */
 			for (int v = 0; v < VPORTS; v++) {
 				CHECK(does(TEXT("vport del %s", vports[v].name)));
 				dfwctl(TEXT("vm forget %s", vports[v].name));

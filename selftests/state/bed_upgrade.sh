@@ -83,6 +83,7 @@ must "the guests are filtered" monitored true
 upgrades() {
     local host
     declares "^warning: .: dfw-.* of instance 'default' (does not run|ended before|runs but)"
+    declares '^warning: .: dfw-export: cannot reach dfwd'
     # dpkg restarts dfwd a moment before dfwsyncd.
     declares '^warning: .*dfwsyncd and dfwd have different versions' \
         '^warning: .: dfwd: there is no command "link-machines"'
