@@ -23,7 +23,10 @@ state() {
     { ctl -j status || :; } | jq -c '[.guards, .followers]'
     ctl policy show
     # The number of the guards' device group changes whenever a device may have taken it away.
-    in_host nft --stateless list ruleset | sed -E 's/(ifgroup( !=)?) [0-9]+/\1 GROUP/'
+    # Each new copy of a table comes last, and has the number of its process.
+    in_host nft --stateless list ruleset |
+        sed -E 's/(ifgroup( !=)?) [0-9]+/\1 GROUP/; s|/held[0-9]+|/held|; s/^table/\x00&/' |
+        sort -z | tr -d '\0'
     ls "$TMP/units"
 }
 as_before() { diff "$TMP/before" <(state) >"$TMP/diff" || because "$(cat "$TMP/diff")"; }
