@@ -1106,7 +1106,7 @@ static bool apply_next(const struct plan *plan)
 {
 	monitors = plan->monitors;
 	on(0);
-	return does("policy apply --wait 30 " NEXT_FILE);
+	return does("policy apply --wait 30 " ANYWAY " " NEXT_FILE);
 }
 
 /* Takes the advice of lint. No verdict may change. */
@@ -1169,7 +1169,7 @@ static void play_round(struct plan *plan)
 	refused[0] = resolve_names();
 	/* Any host can ask, and the dry run leaves the staged policy as it is. */
 	on((int)below(HOSTS));
-	dry_run = answer_of("-j policy apply --dry-run " NEXT_FILE);
+	dry_run = answer_of("-j policy apply --dry-run " ANYWAY " " NEXT_FILE);
 	report = answer_of("-j stage report");
 	lint = answer_of("-j policy lint " NEXT_FILE);
 
