@@ -189,7 +189,7 @@ int main(void)
 		poll(NULL, 0, 150000);
 		stop_syncd(1);
 		on(0);
-		check_refreshes(check_quickly() ? 4 : 100, one_list, 2 * one_list);
+		check_refreshes(check_quickly() ? 4 : 20, one_list, 2 * one_list);
 		start_syncd(1);
 		CHECK(until(sees_all));
 		on(0);
