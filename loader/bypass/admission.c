@@ -192,6 +192,9 @@ static bool is_plain_device(const struct survey *survey, const struct link_event
 
 	if (link->kind[0] && !word_listed(PLAIN_KINDS, link->kind))
 		return false;
+	/* Open vSwitch in user space makes its ports promiscuous, and forwards their frames. */
+	if (survey->table.ovs_in_user_space && link->promiscuous && !link->bridge)
+		return false;
 	return link->ethernet && link->master == link->bridge && !joins_local_devices &&
 	       !link->switchdev && !link->takes_metadata &&
 	       !survey->has_upper[position_of(survey, link)];
