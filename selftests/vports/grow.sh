@@ -9,8 +9,8 @@ vm_up 1
 FLOWS=12000
 FIRST=20000
 
-# policy SETTINGS
-policy() { apply <<<"profile tested { timeout udp-replied 1h; timeout udp-stream 1h
+# policy SETTINGS [TIMEOUT]
+policy() { apply <<<"profile tested { timeout udp-replied ${2-1h}; timeout udp-stream ${2-1h}
 $1 }
 default in drop
 default out allow"; }
@@ -127,8 +127,8 @@ is_empty() { not bpftool map getnext pinned "$PINS/vports/vm1/flows" >/dev/null 
 shrinks() {
     printf '[daemon]\nsweep-interval = 1\n' >"$TMP/dfwd.conf"
     dfwd_end TERM && dfwd_start --config "$TMP/dfwd.conf" && sleep 3 && not is_empty &&
-        policy "max-flows 13000; max-half-open 64; timeout udp-new 5s; timeout udp-replied 5s
-            timeout udp-stream 5s; timeout icmp-replied 5s" && until_true 60 is_empty ||
+        policy "max-flows 13000; max-half-open 64; timeout udp-new 5s
+            timeout icmp-replied 5s" 5s && until_true 60 is_empty ||
         because "${FAIL_REASON:-$(bpftool map getnext pinned "$PINS/vports/vm1/flows" 2>&1)}"
 }
 it "dfwd frees the memory of a silent vport's flows when they expire" shrinks
