@@ -622,6 +622,8 @@ check_never_filtered() {
 
 bypass_line() { ctl doctor | tail -n 1 | tee "$TMP/bypass"; }
 bypass_says() { bypass_line | grep -Eq "$1"; }
+# doctor fails on a host network whose vports are open.
+bypass_is_off() { [[ $(bypass_line) == *"off at"* ]]; }
 takes_bypass() {
     local before
     before=$(bypassed)
@@ -630,7 +632,7 @@ takes_bypass() {
 check_bypass() {
     local is_added=
     if [[ $1 == no ]]; then
-        until_true 60 bypass_says "off at" || because "$(cat "$TMP/bypass")"
+        until_true 60 bypass_is_off || because "$(cat "$TMP/bypass")"
         return
     fi
     until_true 60 bypass_says "is on$|without tcx" || because "$(cat "$TMP/bypass")" || return 1
