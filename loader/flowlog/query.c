@@ -426,7 +426,8 @@ static const struct known_vport *known_vport_of(struct answering *a, int64_t id)
 			known->label->end.tags = tags_as_map(&a->arena, vport);
 	}
 	known->recreated = now && memcmp(now->uuid, stored->uuid, sizeof(now->uuid)) != 0;
-	known->chosen = known->label->chosen || hash_table_find_name(&a->chosen, vport->name);
+	known->chosen = known->label->chosen || hash_table_find_name(&a->chosen, vport->name) ||
+			(!now && hash_table_find_name(&a->chosen, DELETED_VPORTS));
 	/* A group that the query names selects all its vports, even those that are listed under
 	 * another group. */
 	if (known->label->end.kind == END_KIND_GROUP && a->chosen.nr && !known->chosen)

@@ -27,6 +27,9 @@ OPTIONAL_DECLARE(traffic_verdict);
 enum outside_sum { OUTSIDE_BY_ADDRESS, OUTSIDE_BY_NAME, OUTSIDE_BY_GROUP };
 ENUM_DECLARE(outside_sum);
 
+/* In `ends`, this name stands for all deleted vports. */
+constexpr char DELETED_VPORTS[] = "(deleted)";
+
 /* The arguments that `flow history` shares with `policy suggest`. */
 #define FLOW_LOG_SELECTION_FIELDS(F)                                                           \
 	F(u64, ago_ms, TENANT, "only traffic that is not older than this")                     \

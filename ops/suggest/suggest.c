@@ -41,6 +41,9 @@ RECORD_DEFINE(policy_suggestion, POLICY_SUGGESTION_FIELDS);
 
 #define MAX_GIVEN_FLOWS 10000
 
+/* Among more vports, a suggestion for some of them reads only the traffic near these. */
+constexpr size_t WHOLE_LOG_VPORTS_MAX = 500;
+
 struct hosted_vport {
 	const struct policy_vport *model;
 	const char *host; /* NULL outside a cluster */
@@ -307,7 +310,7 @@ static void name_outside_peer(struct arena *arena, const struct policy *active,
 }
 
 /* Without `near`, reads the traffic of all vports, even if rules are wanted for only some of them.
- * The grouping and the detection of port scanners must not depend on that selection. */
+ * Theirs helps to group the VMs that have no telling tags. */
 static int read_traffic(const struct dfw_context *context, struct suggest_request *request,
 			const struct string_list *near, struct flow_log_coverage *coverage)
 {
@@ -664,9 +667,9 @@ static int make_plan(const struct suggest_call *call, const struct policy_bundle
 	return saved_members_names(call->context->instance, call->arena, &(*plan)->with_members);
 }
 
-/* Fills the zeroed *request with the grouped vports, their traffic and the selection. */
-static int read_request(const struct suggest_call *call, struct merge_plan *plan, bool only_missing,
-			struct suggest_request *request, struct flow_log_coverage *coverage)
+/* Fills *request with the vports. */
+[[nodiscard]] static int begin_request(const struct suggest_call *call, struct merge_plan *plan,
+				       bool only_missing, struct suggest_request *request)
 {
 	int r;
 
@@ -680,16 +683,83 @@ static int read_request(const struct suggest_call *call, struct merge_plan *plan
 			  .ring_fence = call->arguments->ring_fence && !only_missing},
 	};
 	r = parse_suggest_arguments(request);
+	if (r == 0)
+		add_known_vports(call->context, request, call->inventory);
+	return r;
+}
+
+[[nodiscard]] static int group_and_select(struct suggest_request *request,
+					  struct string_list *selection)
+{
+	const int r = segmentation_find_groups(&request->graph);
+
+	*selection = (struct string_list){};
+	if (r < 0 || !has_selection(request->arguments))
+		return r;
+	return select_vports(request, selection);
+}
+
+static struct string_list selected_vports(const struct suggest_request *request)
+{
+	struct string_list names = {};
+
+	list_for_each (vport, &request->vports)
+		if (vport->node->selected)
+			*list_push(request->arena, &names) = vport->node->end.name;
+	return names;
+}
+
+/* Returns the vports that are selected as long as no traffic is known, or none. */
+static struct string_list selected_without_traffic(const struct suggest_call *call,
+						   struct merge_plan *plan)
+{
+	struct suggest_request request;
+	struct string_list selection;
+
+	if (begin_request(call, plan, false, &request) == 0 &&
+	    group_and_select(&request, &selection) == 0)
+		return selected_vports(&request);
+	failure_forget();
+	return (struct string_list){};
+}
+
+[[nodiscard]] static int read_request_near(const struct suggest_call *call, struct merge_plan *plan,
+					   bool only_missing, const struct string_list *near,
+					   struct suggest_request *request,
+					   struct flow_log_coverage *coverage)
+{
+	int r = begin_request(call, plan, only_missing, request);
+
+	if (r == 0)
+		r = read_traffic(call->context, request, near, coverage);
 	if (r < 0)
 		return r;
-	add_known_vports(call->context, request, call->inventory);
-	r = read_traffic(call->context, request, call->near, coverage);
-	if (r < 0)
-		return r;
-	r = segmentation_find_groups(&request->graph);
-	if (r < 0 || !has_selection(call->arguments))
-		return r;
-	return select_vports(request, &plan->selection);
+	return group_and_select(request, &plan->selection);
+}
+
+/* Fills *request with the grouped vports, their traffic and the selection. */
+static int read_request(const struct suggest_call *call, struct merge_plan *plan, bool only_missing,
+			struct suggest_request *request, struct flow_log_coverage *coverage)
+{
+	struct string_list expected = {}, near = {}, selected;
+
+	if (has_selection(call->arguments) && call->inventory->nr > WHOLE_LOG_VPORTS_MAX)
+		expected = selected_without_traffic(call, plan);
+	if (!expected.nr)
+		return read_request_near(call, plan, only_missing, call->near, request, coverage);
+
+	/* A deleted VM's traffic counts for the group that has its tags. */
+	*list_push(call->arena, &near) = DELETED_VPORTS;
+	list_for_each (name, &expected)
+		*list_push(call->arena, &near) = *name;
+	if (read_request_near(call, plan, only_missing, &near, request, coverage) == 0) {
+		selected = selected_vports(request);
+		if (record_equal(string_list, &selected, &expected))
+			return 0;
+	}
+	/* The selection names a group that depends on the traffic. */
+	failure_forget();
+	return read_request_near(call, plan, only_missing, nullptr, request, coverage);
 }
 
 /* Writes rules for all recorded traffic of the selection, in place of those that it has. */

@@ -3,6 +3,7 @@
  * argument is the number of rows that a busy VM has. */
 #include <sys/resource.h>
 
+#include "common/base/arena.h"
 #include "selftests/support/dfwd_cluster.h"
 #include "selftests/support/dfwd_ctl.h"
 
@@ -15,6 +16,7 @@
 extern size_t world_sent_bytes;
 
 constexpr int BUSY = 2;
+constexpr int REPLACED = 3;
 constexpr size_t SLACK_BYTES = 30000;
 constexpr int FLOWS = 5200; /* more than one answer holds */
 
@@ -68,6 +70,26 @@ static struct cost closes_port_in_monitor_mode(void)
 	cost = closes_port();
 	CHECK(does("vport set vm2 --mode enforce"));
 	return cost;
+}
+
+/* With these machines, the cluster has too many vports for a suggestion to read all traffic. */
+static bool imports_machines(void)
+{
+	_cleanup_arena_ struct arena arena = {};
+	const char *rows = "name,ip\n";
+
+	for (int i = 0; i < 500; i++)
+		rows = arena_printf(&arena, "%sm%d,10.80.%d.%d\n", rows, i, i / 100, i % 100 + 1);
+	return writes("/etc/dfw/rows.csv", rows) && does("vm import /etc/dfw/rows.csv --outside");
+}
+
+/* A VM of vm1's application has had a client on port 7001, and is deleted. */
+static bool replaces_server(void)
+{
+	return does("vport set vm1 --tag app=shop") && adds_vport(REPLACED, "--tag app=shop") &&
+	       soon_reaches(7, REPLACED, 7000, true) &&
+	       handshake(&(struct conversation){.vm = REPLACED, .peer = 6, .vm_port = 7001}) &&
+	       soon_shows("flow history --to vm3", "10.77.0.6") && does("vport del vm3");
 }
 
 /* Copies the busy VM's row of port 7000 for further peers. Their sample stays the same. */
@@ -162,6 +184,14 @@ int main(int argc, char **argv)
 		CHECK(writes(POLICY_FILE, RULES("no: drop in service tcp 7000\n")));
 		CHECK(rows > 100000 || lists_each_once("-j flow history --to vm2", "rows", nr + 3));
 		CHECK(rows > 100000 || lists_each_once(DRY_RUN, "past", nr + 1));
+	}
+	TEST("among many vports, a suggestion for some costs no more for the others' traffic")
+	{
+		CHECK(replaces_server() && imports_machines());
+		CHECK_LT(cost_of("-j policy suggest --anew --tag app=shop",
+				 "{'rules':[{},{'service':'tcp 7001'}]}")
+				 .bytes,
+			 ready.bytes + SLACK_BYTES);
 	}
 	TEST("another host's flows are listed in pages, each once")
 	{
