@@ -53,7 +53,8 @@
 	E(TRUNCATED, "truncated", E2BIG, false, "has too many results: narrow the query")      \
 	E(RECORDS_LOST, "records-lost", EIO, false, "has lost some records of this time")      \
 	E(HOST_LAGS, "host-lags", EIO, false, "has not applied the change yet")                \
-	E(HOST_DOWN, "host-down", EHOSTDOWN, false, "is down")
+	E(HOST_DOWN, "host-down", EHOSTDOWN, false, "is down")                                 \
+	E(HOST_REMOVED, "host-removed", EIO, false, "its flow log has gone with it")
 
 enum error_code {
 #define ERROR_ENUMERATOR(symbol, ...) ERROR_##symbol,

@@ -372,7 +372,6 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	const bool is_paged = request->query.page.set;
 	struct flow_log_request first = *request;
 	struct host_flow_log_answers answers;
-	int64_t removed_s = DEFAULT_RETENTION_S;
 	int r;
 
 	*log = (struct gathered_log){};
@@ -398,10 +397,11 @@ int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 	refuse_foreign_rows(context->instance, &log->rows);
 
 	if (selection->ago_ms)
-		least_s = removed_s = (int64_t)(selection->ago_ms / 1000);
+		least_s = (int64_t)(selection->ago_ms / 1000);
 	describe_coverage(context, arena, log, least_s);
 	if (!context->local && !context->host)
-		describe_removed_hosts(context->instance, arena, &log->coverage, removed_s);
+		describe_removed_hosts(context->instance, arena, &log->coverage,
+				       least_s ? least_s : DEFAULT_RETENTION_S);
 	list_for_each (reporter, &log->hosts) {
 		const char *host = string_or((*reporter)->host, "localhost");
 
@@ -598,7 +598,7 @@ static int list_flow_history(const struct dfw_context *context, struct arena *ar
 	const int r = read_flow_log(context, arena, arguments, 0, result);
 
 	if (r == 0)
-		reply_lacks_removed_hosts(context, &result->coverage);
+		reply_lacks_removed_hosts(context, &result->coverage.hosts);
 	if (r == 0 && result->more && arguments->page.set && !arguments->limit)
 		reply_lacks_coded(context, "localhost", CODED(TRUNCATED),
 				  "the API lists only some of the rows: narrow the search");

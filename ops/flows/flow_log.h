@@ -54,8 +54,8 @@ struct gathered_log {
 };
 
 /* Queries all hosts, and fills *log with memory from the arena. If the query has no start time, a
- * gap is reported for each host whose log covers less than `least_s` seconds. Returns as
- * dfw_run(). */
+ * gap is reported for each host whose log covers less than `least_s` seconds, or that was removed
+ * within them. Returns as dfw_run(). */
 int gather_flow_log(const struct dfw_context *context, struct arena *arena,
 		    const struct flow_log_request *request, int64_t least_s,
 		    struct gathered_log *log);
@@ -98,9 +98,10 @@ void describe_coverage(const struct dfw_context *context, struct arena *arena,
  * removed in the last `wanted_s` seconds. */
 void describe_removed_hosts(const char *instance, struct arena *arena,
 			    struct flow_log_coverage *coverage, int64_t wanted_s);
-/* Marks the reply as incomplete if the coverage has such a gap. */
+/* Marks the reply as incomplete if a host has such a gap. Call it last: the steps of an operation
+ * take a missing host for one that may still have VMs. */
 void reply_lacks_removed_hosts(const struct dfw_context *context,
-			       const struct flow_log_coverage *coverage);
+			       const struct host_coverage_list *hosts);
 
 /* ---- flow_log_join.c ------------------------------------------------------------------------- */
 

@@ -121,10 +121,11 @@ void describe_removed_hosts(const char *instance, struct arena *arena,
 }
 
 void reply_lacks_removed_hosts(const struct dfw_context *context,
-			       const struct flow_log_coverage *coverage)
+			       const struct host_coverage_list *hosts)
 {
-	list_for_each (host, &coverage->hosts)
+	list_for_each (host, hosts)
 		list_for_each (gap, &host->gaps)
 			if (gap->reason == LOSS_REMOVED)
-				reply_lacks(context, host->host, "its flow log has gone with it");
+				reply_lacks_coded(context, host->host, CODED(HOST_REMOVED),
+						  "its flow log has gone with it");
 }

@@ -189,7 +189,7 @@ static void add_hop(struct spread_walk *walk, const struct flow_log_row *row)
 	r = read_flow_log(walk->context, walk->arena, &query, 0, &log);
 	if (r < 0)
 		return r;
-	reply_lacks_removed_hosts(walk->context, &log.coverage);
+	reply_lacks_removed_hosts(walk->context, &log.coverage.hosts);
 	if (!walk->coverage.hosts.nr || walk->coverage.complete)
 		walk->coverage = log.coverage;
 	list_for_each (row, &log.rows)

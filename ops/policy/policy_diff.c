@@ -582,12 +582,14 @@ static int diff_texts(const struct dfw_context *context, struct arena *arena,
 int policy_diff_with_active(const struct dfw_context *context, struct arena *arena,
 			    const struct dated_policy *after, struct policy_diff_result *result)
 {
-	const int r = diff_texts(context, arena, &(struct policy_diff_arguments){}, after, nullptr,
-				 result);
+	int r = diff_texts(context, arena, &(struct policy_diff_arguments){}, after, nullptr,
+			   result);
 
-	if (r < 0)
-		return r;
-	return add_ending_flows(context, arena, after, result);
+	if (r == 0)
+		r = add_ending_flows(context, arena, after, result);
+	if (r == 0)
+		reply_lacks_removed_hosts(context, &result->past.hosts);
+	return r;
 }
 
 int policy_diff_of_monitored(const struct dfw_context *context, struct arena *arena,
@@ -622,14 +624,17 @@ static int run_diff(const struct dfw_context *context, struct arena *arena,
 		    struct policy_diff_result *result)
 {
 	struct dated_policy after;
-	const int r = policy_find_texts(context, arena, &arguments->after,
-					arguments->vports != NULL, &after);
+	int r = policy_find_texts(context, arena, &arguments->after, arguments->vports != NULL,
+				  &after);
 
 	if (r < 0)
 		return r;
 	if (starts_from_active(arguments) && !arguments->retagged.nr)
 		return policy_diff_with_active(context, arena, &after, result);
-	return diff_texts(context, arena, arguments, &after, nullptr, result);
+	r = diff_texts(context, arena, arguments, &after, nullptr, result);
+	if (r == 0)
+		reply_lacks_removed_hosts(context, &result->past.hosts);
+	return r;
 }
 OPERATION_RUNS(policy_diff, run_diff);
 

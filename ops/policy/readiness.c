@@ -394,6 +394,7 @@ static int report_readiness(const struct dfw_context *context, struct arena *are
 		application->state = readiness_of(application, report);
 		*list_push(arena, &report->applications) = *application;
 	}
+	reply_lacks_removed_hosts(context, &report->past.hosts);
 	return 0;
 }
 OPERATION_RUNS(vport_readiness, report_readiness);

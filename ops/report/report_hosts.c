@@ -197,7 +197,8 @@ static void add_zone_traffic(struct reporting *work, const struct flow_log_row *
 				.receiver = vport_of_end(work, &row->path.to)};
 }
 
-static void read_traffic(struct reporting *work)
+/* Returns what the logs of the hosts cover. */
+static struct host_coverage_list read_traffic(struct reporting *work)
 {
 	struct flow_log_arguments query = {.selection.ago_ms = (uint64_t)work->period_ms,
 					   .limit = INT32_MAX};
@@ -221,7 +222,7 @@ static void read_traffic(struct reporting *work)
 	if (r < 0) {
 		*list_push(arena, &report->notes) = arena_strdup(arena, failure_text(r));
 		failure_forget();
-		return;
+		return (struct host_coverage_list){};
 	}
 	list_for_each (row, &log.rows)
 		add_zone_traffic(work, row);
@@ -232,6 +233,7 @@ static void read_traffic(struct reporting *work)
 	work->traffic.is_whole = !log.more && !json_object_get(work->context->reply, "missing");
 	report->traffic_since = log.coverage.since;
 	report->traffic_complete = log.coverage.complete;
+	return log.coverage.hosts;
 }
 
 /* The kernel has a rule once for each direction, so the later hit counts. A denial without hits is
@@ -344,13 +346,14 @@ int reporting_ask_hosts(struct reporting *work)
 	struct segmentation_report *report = work->report;
 	const uint64_t wanted_ms =
 		work->arguments->ago_ms ? work->arguments->ago_ms : USUAL_PERIOD_MS;
+	struct host_coverage_list logs;
 	const json_t *missing;
 	size_t i;
 	int r;
 
 	work->period_ms = (int64_t)MIN(wanted_ms, (uint64_t)(report->time - 1) * 1000);
 	report->since = report->time - work->period_ms / 1000;
-	read_traffic(work);
+	logs = read_traffic(work);
 	r = read_enforcement(work);
 	if (r == 0 && !work->arguments->brief)
 		r = reporting_find_unused_rules(work);
@@ -365,5 +368,6 @@ int reporting_ask_hosts(struct reporting *work)
 		else
 			string_list_add(work->arena, &report->missing_hosts, host);
 	}
+	reply_lacks_removed_hosts(work->context, &logs);
 	return r;
 }

@@ -981,7 +981,11 @@ static int suggest_policy(const struct dfw_context *context, struct arena *arena
 			  const struct suggest_arguments *arguments,
 			  struct policy_suggestion *result)
 {
-	return suggest_near_vports(context, arena, arguments, nullptr, result);
+	const int r = suggest_near_vports(context, arena, arguments, nullptr, result);
+
+	if (r == 0)
+		reply_lacks_removed_hosts(context, &result->coverage.hosts);
+	return r;
 }
 OPERATION_RUNS(policy_suggest, suggest_policy);
 

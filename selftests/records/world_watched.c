@@ -490,13 +490,22 @@ static void test_problems(void)
 	TEST("a forgotten host is a gap in the flow history of the time before")
 	{
 		CHECK(does("flow history --since 1h") && !strstr(printed, "removed"));
+		CHECK(does("vport set vm1 --mode monitor --force=lost-denial"));
 		CHECK(does("cluster forget h2"));
 		on(1);
 		CHECK(soon_ends_with("flow history --since 1h", 4,
 				     "incomplete: host h2*was removed"));
 		CHECK(fails("flow spread * --since 1h", 4, "h2*has gone"));
+		CHECK(fails("policy suggest", 4, "h2*has gone"));
+		CHECK(fails("report -o /etc/dfw/page", 4, "host h2"));
+		CHECK(writes(POLICY_FILE, "default drop\nssh: allow in service tcp 22\n"));
+		CHECK(fails("policy diff " POLICY_FILE, 4, "h2*has gone"));
+		CHECK(fails("-j policy diff " POLICY_FILE, 4, "h2*has gone"));
+		CHECK(soon_ends_with("vport readiness vm1", 4, "h2*has gone"));
+		CHECK(!strstr(printed, "unknown"));
 		passes_seconds(20);
 		CHECK(does("flow history --since 10s") && !strstr(printed, "removed"));
+		CHECK(does("policy suggest --since 10s") && does("report --since 10s -j"));
 	}
 }
 

@@ -44,6 +44,12 @@ export async function request(path, body, signal) {
 const withoutEmpty = values =>
   Object.fromEntries(Object.entries(values).filter(([, value]) => (value ?? '') !== ''));
 
+/**
+ * Returns those missing hosts of a reply that may still answer.
+ * @param {{host: string, code?: string}[] | null} [missing]
+ */
+export const silentHosts = missing => (missing ?? []).filter(({code}) => code !== 'host-removed');
+
 // Runs an operation, and returns {result, missing}. Empty arguments are left out, and a Date is
 // sent as its age in milliseconds.
 function ask(name, values, signal) {
@@ -94,7 +100,7 @@ async function load(entry) {
     entry.at = now;
     entry.timeout = Math.max(TIMEOUT_MS, Math.round(REST * (now - start)));
   }
-  if (entry.live || reply.error?.passes || reply.error?.isLost || reply.missing?.length)
+  if (entry.live || reply.error?.passes || reply.error?.isLost || silentHosts(reply.missing).length)
     entry.due = now + Math.max(reply.error ? LIVE_MS : entry.pause, REST * (now - start));
   redraw();
 }

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 // The details of a cell of the matrix, or of a line of the map, and the changes that they offer.
-import {call, query} from './api.js';
+import {call, query, silentHosts} from './api.js';
 import {KINDS, changeText, kindOf, stateText} from './cells.js';
 import {h, redraw} from './page.js';
 import {action, answer, badge, facts, may, named, note, panel, ruleLink, table} from './parts.js';
@@ -17,7 +17,8 @@ async function changePath(question, change) {
   let edits;
   await amendDraft(async policy => {
     const {result, missing} = await call('report-path', {...question, policy, change});
-    if (missing?.length) throw new Error('A host does not answer, so the draft is unchanged.');
+    if (silentHosts(missing).length)
+      throw new Error('A host does not answer, so the draft is unchanged.');
     ({edits} = result);
     return result.files;
   });

@@ -1,6 +1,6 @@
 // SPDX-License-Identifier: GPL-2.0
 // The controls of a suggested policy: its grouping, its rules, and what got no rule.
-import {act, call, session} from './api.js';
+import {act, call, session, silentHosts} from './api.js';
 import {h} from './page.js';
 import {action, badge, note, select, to} from './parts.js';
 import {count, number} from './words.js';
@@ -17,9 +17,10 @@ const GROUPINGS = [
 // Returns the result of policy-suggest, together with its arguments.
 export async function fetchSuggestion(question) {
   const {result, missing} = await call('policy-suggest', question);
-  if (missing?.length)
+  const [silent] = silentHosts(missing);
+  if (silent)
     throw new Error(
-      `Host ${missing[0].host} does not answer, so rules for its traffic would be missing.`,
+      `Host ${silent.host} does not answer, so rules for its traffic would be missing.`,
     );
   return {...result, question};
 }
