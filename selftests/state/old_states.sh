@@ -87,7 +87,7 @@ damaged() {
 }
 it "a damaged file is named, and nothing is migrated" damaged
 
-for MINOR in 2 3 4 8; do
+for MINOR in 2 3 4 8 9; do
     must "release 0.$MINOR: dfwd starts" eval "unpacks && starts"
     it "it has the policy, its history, and the staged one" has_policies
     it "it has everything else" has_the_rest
