@@ -80,6 +80,18 @@ static int check_members(const struct vport_editor *editor, const struct propose
 
 /* ---- Vports, machines and hosts -------------------------------------------------------------- */
 
+/* The VMs of a revoked host are in every denial of vports, so the diff may show any of them. This
+ * shows those that a denial means, by their own names and tags. */
+[[nodiscard]] static int check_unrevoked(const struct realised *realised, const char *hosts,
+					 struct denial_findings *findings)
+{
+	struct judged_change judged = begin_judging(realised, findings->arena);
+
+	judged.ignores_revocation = true;
+	judged_change_forget_remote(&judged, hosts);
+	return denial_check(&judged, KEPT_DENIALS, findings);
+}
+
 static int check_vports(const struct realised *realised, const struct proposed_change *change,
 			struct denial_findings *findings)
 {
@@ -93,7 +105,9 @@ static int check_vports(const struct realised *realised, const struct proposed_c
 		judged_change_forget_remote(&here, change->revoked_host);
 	if (separates)
 		judged_change_forget_own(&there);
-	if (here.nr_changed)
+	if (here.forgets_revoked)
+		r = check_unrevoked(realised, change->revoked_host, findings);
+	if (r == 0 && here.nr_changed && !findings->lost.nr)
 		r = denial_check(&here, KEPT_DENIALS, findings);
 	if (r == 0 && there.nr_changed)
 		r = denial_check(&there, KEPT_DENIALS, findings);

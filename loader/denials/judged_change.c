@@ -155,7 +155,8 @@ void judged_change_forget_remote(struct judged_change *judged, const char *hosts
 			continue;
 		if (!hosts || word_listed(hosts, remote->list[i]->host))
 			add_unfiltered(judged, &remote->list[i]->vport, nullptr);
-		if (row < judged->vports.nr && remote->list[i]->revoked) {
+		if (row < judged->vports.nr && remote->list[i]->revoked &&
+		    !judged->ignores_revocation) {
 			judged->vports.items[row].sides[BEFORE_CHANGE].ambiguous = true;
 			judged->forgets_revoked = true;
 		}

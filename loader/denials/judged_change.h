@@ -23,6 +23,7 @@ struct judged_change {
 	LIST_OF(struct judged_vport) vports; /* those that change come first */
 	size_t nr_changed;
 	bool forgets_revoked;	 /* such a vport's address has been in every denial of vports */
+	bool ignores_revocation; /* a forgotten vport has been only in the denials that name it */
 	bool is_of_tenant;	 /* doubtful guests do not count, since they may be another's */
 	struct hash_table names; /* the index of each */
 };

@@ -1388,7 +1388,8 @@ static bool parts_host(int h, int lost, const char *command)
 	for (int vm = TEST_VM; vm < DOMAIN_VM; vm++) {
 		if (vms[vm].host != lost)
 			continue;
-		expect(strstr(printed, text("vm%d", vm)), "the refusal omits vm%d", vm);
+		expect(strstr(printed, text("vm%d", vm)), "the refusal omits vm%d: %s", vm,
+		       printed);
 		vms[vm].is_forgotten = true;
 	}
 	return runs(h, "%s --force=lost-denial", command);
