@@ -261,8 +261,8 @@ static void set_up(const struct site *site)
 		CHECK(say(call("vport-set", arguments)));
 	}
 	on(1);
-	CHECK(say(call("vport-apply",
-		       "'force':['lockout'],'vports':[{" JUMP_VPORT ",'tags':{'role':'jump'}}]")));
+	CHECK(say(call("vport-apply", "'force':['lockout','undone-work'],'vports':[{" JUMP_VPORT
+				      ",'tags':{'role':'jump'}}]")));
 	/* A new vport is held until dfwsyncd has made this host its owner. */
 	CHECK(soon_shows("unquarantine jump", ""));
 	CHECK(say(all_follow("")));
@@ -530,6 +530,9 @@ static void test_membership(void)
 	TEST("a host does not leave the cluster that has its jump host")
 	{
 		set_up(&sites[2]);
+		/* A random write may have made h2 the writer. */
+		CHECK(does("cluster takeover"));
+		settle();
 		on(2);
 		CHECK(is_refused("cluster leave") && does("cluster leave --force"));
 		settle();
