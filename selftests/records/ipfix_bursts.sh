@@ -38,11 +38,15 @@ exchange() {
     saying in_vm 1 "${PEER[@]}" spread "$WIRE_IP" 7000 $FLOWS && ((SENT += 2 * FLOWS))
 }
 has_all() { (($(exported 7000) >= SENT)) || grep -q missed "$TMP/exporter" || not nap 0.5; }
-# while_stopped COMMAND..: a stopped exporter is the slowest one
+# while_stopped COMMAND..: a stopped exporter is the slowest one. dfwd keeps its events for 30 s, so
+# it goes on after half of that, even if a busy machine needs longer for the command.
 while_stopped() {
-    local status=0
+    local status=0 waker
     kill -STOP "$EXPORTER"
+    (sleep 15 && kill -CONT "$EXPORTER") >/dev/null 2>&1 &
+    waker=$!
     "$@" || status=1
+    kill "$waker" 2>/dev/null
     kill -CONT "$EXPORTER" && ((status == 0))
 }
 adds_up() {
@@ -68,17 +72,16 @@ it "...also if dfwd does not answer the exporter at first" unanswered
 without_rounds() { dfwd_end TERM && daemon_with 3600 && until_true 30 exports_a_later_drop; }
 exports_a_later_drop() { knocks_at "$WIRE" "${VM_IP[1]}" 10 && (($(exported 10) > 0)); }
 must "the exporter goes on with a new dfwd" without_rounds
-kill_all() { exchange && saying ctl flow kill --vport vm1; }
-killed() { while_stopped kill_all && adds_up; }
+killed() { exchange && while_stopped saying ctl flow kill --vport vm1 && adds_up; }
 it "the records of flows that are killed together all arrive" killed
 # `flow list` hides a flow before the sweep removes it, and a longer timeout would bring it back.
 is_swept() { (($(ctl -j vport show vm1 | jq .flows) == 0)); }
 expire() {
-    exchange && apply <<<'profile default { timeout udp-new 1s, timeout udp-replied 1s }
+    apply <<<'profile default { timeout udp-new 1s, timeout udp-replied 1s }
 default allow' && until_true 60 is_swept && apply_open
 }
-expired() { while_stopped expire && adds_up && says_no records-lost ctl doctor; }
+expired() { exchange && while_stopped expire && adds_up && says_no records-lost ctl doctor; }
 it "so do those of flows that expire together" expired
-leave_and_crash() { exchange && saying ctl vport del vm1 && dfwd_end KILL && daemon_with 3600; }
-leaves() { while_stopped leave_and_crash && adds_up; }
+leave_and_crash() { saying ctl vport del vm1 && dfwd_end KILL && daemon_with 3600; }
+leaves() { exchange && while_stopped leave_and_crash && adds_up; }
 it "the records of a vport that leaves all arrive, also if dfwd crashes then" leaves
