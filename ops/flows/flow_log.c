@@ -458,6 +458,15 @@ static void add_denied_targets(const struct gathered_rows *rows, const struct st
 	}
 }
 
+/* Release 0.9 reads each end as a vport's name, and so omits the traffic of DELETED_VPORTS. */
+static bool all_know_selectors(const struct gathered_log *log)
+{
+	list_for_each (host, &log->hosts)
+		if (!(*host)->report.knows_selectors)
+			return false;
+	return true;
+}
+
 int gather_flow_log_near(const struct dfw_context *context, struct arena *arena,
 			 const struct flow_log_request *request, const struct string_list *vports,
 			 int64_t least_s, struct gathered_log *log)
@@ -477,6 +486,8 @@ int gather_flow_log_near(const struct dfw_context *context, struct arena *arena,
 	r = gather_near_ends(context, arena, &near, &ends, least_s, log);
 	if (r < 0)
 		return r;
+	if (near.near_ends && dict_has(&chosen, DELETED_VPORTS) && !all_know_selectors(log))
+		return gather_flow_log(context, arena, request, least_s, log);
 	add_senders(&log->rows, &chosen, &senders);
 	add_senders(&log->rows, &chosen, &ends);
 	r = gather_near_ends(context, arena, &near, &ends, least_s, log);
