@@ -163,8 +163,9 @@ static __always_inline int begin_if_allowed(context_t *ctx, struct packet *p,
 			verdict = flow_begin(p, config, old);
 		p->decision.new_flows = verdict == VERDICT_PASS;
 	}
-	if (p->decision.new_flows)
-		count_new_flow(p);
+	/* A flow beside a live one counts only when it takes that one's place, see reopen.h. */
+	if (p->decision.new_flows && !(p->flags & PACKET_QUIET))
+		count_new_flow(p, p->direction);
 	if (unlikely(p->decision.adopted))
 		packet_restore_view(p);
 	/* Not for a DHCP reply: its client would take the question for a conflict. */

@@ -73,9 +73,9 @@ static __always_inline void count_reason(struct packet *p, __u32 reason)
 
 /* Counts a new flow, so that dfwd knows how many its flow log has missed: see
  * loader/flowlog/scan.h. */
-static __always_inline void count_new_flow(const struct packet *p)
+static __always_inline void count_new_flow(const struct packet *p, __u8 initiator)
 {
-	struct dfw_direction_counters *of_direction = vport_counters(p->slot, p->direction);
+	struct dfw_direction_counters *of_direction = vport_counters(p->slot, initiator);
 
 	if (of_direction)
 		of_direction->begun.flows++;

@@ -91,6 +91,9 @@ DFW_STEP bool reopening_take(const struct packet *p, const struct dfw_vport_conf
 	scratch->flow = *flow;
 	flow_delete(config, &scratch->key, flow);
 	flow_take_key(scratch, p);
+	/* Scans have skipped it so far, so for the flow history it begins now. */
+	scratch->flow.created_cs = p->now_ns / DFW_NS_PER_CS;
+	count_new_flow(p, scratch->flow.initiator & 1);
 	return true;
 }
 

@@ -585,6 +585,28 @@ static void test_limits(void)
 		CHECK(has_rows("--local --port 9010", "{'flows':5,'bytes':800}"));
 		CHECK(shows("-j flow history --local --since 1m", "{'complete':true}"));
 	}
+	TEST("a SYN that is repeated after the handshake is no lost flow")
+	{
+		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9015};
+		struct conversation delayed = c;
+
+		CHECK(calls(&c) && segment(&delayed, false, TH_SYN, 0));
+		CHECK(has_rows("--local --port 9015", "{'flows':1}"));
+		CHECK(shows("-j flow history --local --since 1m", "{'complete':true}"));
+	}
+	TEST("one that takes a live connection's place counts once, also across a scan")
+	{
+		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9016};
+
+		CHECK(calls(&c));
+		c.sent[0] = c.sent[1] = 1000000;
+		CHECK(segment(&c, false, TH_SYN, 0));
+		passes_seconds(1);
+		CHECK(has_rows("--local --port 9016", "{'flows':1}"));
+		CHECK(segment(&c, true, TH_SYN | TH_ACK, 0) && segment(&c, false, TH_ACK, 0));
+		CHECK(has_rows("--local --port 9016", "{'flows':2}"));
+		CHECK(shows("-j flow history --local --since 1m", "{'complete':true}"));
+	}
 	TEST("a refused one stays unanswered")
 	{
 		struct conversation c = {.vm = 3, .peer = 20, .vm_port = 9005, .peer_port = 9012};
