@@ -269,10 +269,15 @@ static json_t *put_back(json_t *value, const struct long_strings *strings)
 json_t *long_json_load(const char *text, size_t bytes, size_t flags)
 {
 	_cleanup_(long_strings_free) struct long_strings strings = {};
-	const struct json_output brief = take_out(text, text + bytes, &strings);
-	_cleanup_free_ char *data = brief.data;
+	_cleanup_free_ char *data = nullptr;
 	_cleanup_json_ json_t *json = nullptr;
+	struct json_output brief;
 
+	/* An empty message may have no buffer. */
+	if (!bytes)
+		return nullptr;
+	brief = take_out(text, text + bytes, &strings);
+	data = brief.data;
 	if (!data || strings.has_nul)
 		return json_loadb(text, bytes, flags, nullptr);
 	json = json_loadb(data, brief.bytes, flags | JSON_ALLOW_NUL, nullptr);
