@@ -279,7 +279,8 @@ static __always_inline bool vport_adopts(const struct packet *p)
 	return state && p->now_ns < state->adopts_until_ns;
 }
 
-#define REPORTED_END_BYTES 65536 /* the ends of smaller half-open flows could flood the ring */
+/* The ends of smaller half-open flows could flood the ring, so their events are limited. */
+#define REPORTED_END_BYTES 65536
 
 /* Ends and deletes the locked flow of p->key, for a reason that the event names. */
 DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
@@ -291,12 +292,15 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 
 	if (!p || !config || !flow)
 		return 0;
-	/* No scan will find the flow any more, so the flow history needs its last count. */
-	if (event_heard(DFW_EVENT_FLOW_CLOSED) || is_killed ||
-	    (reason != DFW_REASON_PASSED &&
-	     (!dfw_flow_is_half_open(flow) ||
-	      flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes >= REPORTED_END_BYTES)))
+	key = p->key;
+	/* No scan will find the flow any more, so the flow history needs its last count. One that
+	 * is refused for its server name is logged by its drop. */
+	if (reason != DFW_REASON_PASSED &&
+	    (event_heard(DFW_EVENT_FLOW_CLOSED) || is_killed || !dfw_flow_is_half_open(flow) ||
+	     flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes >= REPORTED_END_BYTES))
 		event_packet(p, DFW_EVENT_FLOW_CLOSED, reason, flow);
+	else if (reason != DFW_REASON_NO_SERVER_NAME && reason != DFW_REASON_OTHER_SERVER_NAME)
+		event_flow_lapsed(config->slot, &key, flow);
 	/* Write the tombstone before other CPUs can see that the flow is gone. */
 	if ((is_killed && p->flags & PACKET_SHARED) ||
 	    (reason != DFW_REASON_PASSED && vport_adopts(p)))
@@ -308,7 +312,6 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 	if (is_reported && p->flags & PACKET_WATCHED)
 		change_tell(&p->key, p->slot, is_killed ? DFW_CHANGE_KILLED : DFW_CHANGE_STATE,
 			    flow->incarnation);
-	key = p->key;
 	flow_delete(config, &key, flow);
 	return 0;
 }

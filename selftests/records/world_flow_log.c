@@ -871,6 +871,21 @@ static void test_gaps(void)
 		CHECK(has_rows("--port 9204", "{'flows':1}") && does("unquarantine vm2"));
 		CHECK(has_gaps("--since 1h", ""));
 	}
+	TEST("so has an unanswered one that a new policy denies, or makes stateless")
+	{
+		struct conversation denied = {.vm = 2, .peer = 20, .vm_port = 9208};
+		struct conversation stateless = {.vm = 2, .peer = 20, .vm_port = 9209};
+
+		CHECK(datagram(&denied, true, 8) && datagram(&stateless, true, 8));
+		CHECK(enforces_everywhere("a: drop in service udp 9208\n"
+					  "b: allow in service udp 9209 stateless\n" OPEN));
+		on(1);
+		CHECK(!datagram(&denied, true, 8) && datagram(&stateless, true, 8));
+		CHECK(has_rows("--port 9208 --verdict allowed", "{'flows':1,'answered':false}"));
+		CHECK(has_rows("--port 9209", "{'flows':1,'bytes':36}"));
+		CHECK(has_gaps("--since 1h", "") && enforces_everywhere(OPEN));
+		on(1);
+	}
 	TEST("a flow log that was deleted or shortened begins later")
 	{
 		passes_days(3);
