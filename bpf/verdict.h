@@ -452,23 +452,25 @@ static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flo
 	return false;
 }
 
-/* Reports the end of a locked flow that has expired, or whose key a new flow takes. */
-static __always_inline void event_flow_lapsed(__u32 slot, const struct dfw_flow_key *key,
-					      const struct dfw_flow *flow)
+/* Reports the end of a locked flow that has expired, that a change ends, or whose key a new flow
+ * takes. */
+DFW_STEP int event_flow_lapsed(__u32 slot, const struct dfw_flow_key *key,
+			       const struct dfw_flow *flow)
 {
 	struct dfw_event *event;
 	bool is_logged;
 
-	if (dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
-		return;
+	if (!key || !flow || dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
+		return 0;
 	is_logged = flow_can_be_logged_by_event(flow);
 	if (!event_heard(DFW_EVENT_FLOW_CLOSED) && !(is_logged && lapsed_flow_is_told(slot, flow)))
-		return;
+		return 0;
 	event = event_of_flow(slot, DFW_EVENT_FLOW_CLOSED, key, flow);
 	if (!event)
-		return;
+		return 0;
 	event->lapsed = is_logged;
 	event_submit(event);
+	return 0;
 }
 
 static __always_inline __u64 excess_over(__u64 count, __u64 other)
