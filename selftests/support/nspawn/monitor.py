@@ -164,6 +164,7 @@ class Path:
 
     def keep_connecting(self):
         while not ending.wait(0.2):
+            phase = ""
             try:
                 with self.connection() as connection:
                     # TCP hides a short outage. Unlike a stopwatch, its counter ignores the load.
@@ -171,9 +172,10 @@ class Path:
                                                  TOTAL_RETRANS.size)
                     if TOTAL_RETRANS.unpack(info)[0]:
                         say(f"delayed: {self.name}: a new connection repeated its SYN")
+                    phase = ", after its handshake"
                     round_trip(connection)
             except OSError as error:
-                say(f"lost: {self.name}: a new connection: {error}")
+                say(f"lost: {self.name}: a new connection: {error}{phase}")
 
     def probe(self):
         target = (self.server.addresses[self.family], FORBIDDEN)

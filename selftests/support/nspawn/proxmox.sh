@@ -59,9 +59,11 @@ pve_declares_setup() { declares '^delayed: '; }
 pve_setup() { pve_declares_setup && saying on "$1" dfw-follow proxmox --setup --confirm 0; }
 # pve-firewall drops a handshake that began before its start. A vport that is being removed, and
 # has lost its name, sees only one direction for a moment. TCP repeats what it drops then.
-# Conntrack may fail to pick up a transfer that is under way; see docs/tutorial/proxmox.md.
+# Conntrack may fail to pick up a transfer that is under way, or a client that waits for its reply;
+# see docs/tutorial/proxmox.md.
 pve_declares_undo() {
-    declares '^delayed: ' '^dropped: .: null: ' '^lost: .*: the bulk connection: timed out'
+    declares '^delayed: ' '^dropped: .: null: ' '^lost: .*: the bulk connection: timed out' \
+        '^lost: .*: a new connection: timed out, after its handshake'
 }
 pve_undo() {
     pve_declares_undo
