@@ -133,19 +133,20 @@ cable_veth() {
     h link add "tap$1" address "fe${VM_MAC[$1]#??}" type veth peer name eth0 netns "${VM[$1]}"
 }
 relay() {
+    # The relay of a deleted device may still have the VM's end.
+    if [[ ${RELAYS[$1]-} ]] && is_child "${RELAYS[$1]}"; then
+        { kill -9 "${RELAYS[$1]}" && wait "${RELAYS[$1]}"; } 2>/dev/null
+    fi
     background "cable$1" "$PROBE" cable "$HOST" "$2" "${VM[$1]}" eth0
+    RELAYS[$1]=$LAST
     until_true 60 grep -q ready "$TMP/cable$1" || because "$(cat "$TMP/cable$1")"
 }
 cable_tap() { relay "$1" "tap$1" && h link set "tap$1" address "fe${VM_MAC[$1]#??}"; }
 cable_macvtap() {
     local node
-    # The relay of a deleted macvtap still has the VM's end.
-    if [[ ${RELAYS[$1]-} ]] && is_child "${RELAYS[$1]}"; then
-        { kill -9 "${RELAYS[$1]}" && wait "${RELAYS[$1]}"; } 2>/dev/null
-    fi
     h link add "tap$1" link up0 address "${VM_MAC[$1]}" type macvtap mode bridge &&
         h link set "tap$1" allmulticast on &&
-        node=$(macvtap_node "tap$1") && relay "$1" "$node" && RELAYS[$1]=$LAST
+        node=$(macvtap_node "tap$1") && relay "$1" "$node"
 }
 
 # The wire's addresses move to another of its devices.
