@@ -126,8 +126,9 @@ DFW_STEP int tombstone_set(const struct dfw_vport_config *config, const struct d
 
 /* Like tombstone_set for incarnation 0, the only one outside share groups, and with less stack. The
  * flow has merely expired, so adoption goes on even if the map is full. */
-DFW_STEP int tombstone_set_first(const struct dfw_vport_config *config,
-				 const struct dfw_flow_key *key, __u64 now_ns, __u32 user)
+static __always_inline int tombstone_set_first(const struct dfw_vport_config *config,
+					       const struct dfw_flow_key *key, __u64 now_ns,
+					       __u32 user)
 {
 	struct dfw_tombstone tombstone = {.set_ns = now_ns};
 	const struct dfw_tombstone_key *name = tombstone_name(config, key, user);
