@@ -430,10 +430,13 @@ static __always_inline bool flow_can_be_logged_by_event(const struct dfw_flow *f
 #define SCANNED_WITHIN_NS   (30 * NS_PER_SECOND)
 #define LAPSED_EVENTS_BURST 20
 
-/* Whether the flow history gets an event for a flow that its scans may not have read in full. These
- * events share the limit of drops, and leave most of its burst to them. Beyond the limit,
- * `untold_ns` lets the next scan find out whether it has missed anything. */
-static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flow *flow)
+/* Whether the flow history gets an event for a flow that its scans may not have read in full.
+ *
+ * A change ends only the flows that exist, each once, so those events need no limit. Traffic can
+ * end flows without bound. Its events share the limit of drops, and leave most of that burst to
+ * them. Beyond the limit, `untold_ns` lets the next scan find out whether it has missed any. */
+static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flow *flow,
+						bool is_by_change)
 {
 	const __u64 now_ns = context_now_ns(), step_ns = NS_PER_SECOND / LIMITED_EVENTS_PER_SECOND;
 	struct dfw_direction_counters *own;
@@ -441,6 +444,8 @@ static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flo
 
 	if (flow->last_seen_ns + SCANNED_WITHIN_NS < now_ns)
 		return false;
+	if (is_by_change)
+		return true;
 	own = vport_counters(slot, DFW_IN);
 	if (own && own->events.bucket_ns <= now_ns + LAPSED_EVENTS_BURST * step_ns &&
 	    bucket_take(&own->events.bucket_ns, now_ns, LIMITED_EVENTS_PER_SECOND,
@@ -455,7 +460,7 @@ static __always_inline bool lapsed_flow_is_told(__u32 slot, const struct dfw_flo
 /* Reports the end of a locked flow that has expired, that a change ends, or whose key a new flow
  * takes. */
 DFW_STEP int event_flow_lapsed(__u32 slot, const struct dfw_flow_key *key,
-			       const struct dfw_flow *flow)
+			       const struct dfw_flow *flow, bool is_by_change)
 {
 	struct dfw_event *event;
 	bool is_logged;
@@ -463,7 +468,8 @@ DFW_STEP int event_flow_lapsed(__u32 slot, const struct dfw_flow_key *key,
 	if (!key || !flow || dfw_key_is_auxiliary(key) || dfw_key_is_reopening(key))
 		return 0;
 	is_logged = flow_can_be_logged_by_event(flow);
-	if (!event_heard(DFW_EVENT_FLOW_CLOSED) && !(is_logged && lapsed_flow_is_told(slot, flow)))
+	if (!event_heard(DFW_EVENT_FLOW_CLOSED) &&
+	    !(is_logged && lapsed_flow_is_told(slot, flow, is_by_change)))
 		return 0;
 	event = event_of_flow(slot, DFW_EVENT_FLOW_CLOSED, key, flow);
 	if (!event)

@@ -263,7 +263,7 @@ static __always_inline void flow_report_end(const struct dfw_vport_config *confi
 					    const struct dfw_flow *flow, bool is_evicted)
 {
 	if (!is_evicted)
-		event_flow_lapsed(config->slot, key, flow);
+		event_flow_lapsed(config->slot, key, flow, false);
 	else if (dfw_flow_is_half_open(flow) || unlikely(event_heard(DFW_EVENT_FLOW_CLOSED)))
 		event_flow_ended(config->slot, key, flow, true);
 	if (flow_is_replicated(config, flow))
@@ -279,7 +279,7 @@ static __always_inline bool vport_adopts(const struct packet *p)
 	return state && p->now_ns < state->adopts_until_ns;
 }
 
-/* The ends of smaller half-open flows could flood the ring, so their events are limited. */
+/* The end of a smaller half-open flow is reported only if the flow history may lack it. */
 #define REPORTED_END_BYTES 65536
 
 /* Ends and deletes the locked flow of p->key, for a reason that the event names. */
@@ -300,7 +300,7 @@ DFW_STEP int flow_end(struct packet *p, const struct dfw_vport_config *config,
 	     flow->legs[DFW_ORIG].bytes + flow->legs[DFW_REPLY].bytes >= REPORTED_END_BYTES))
 		event_packet(p, DFW_EVENT_FLOW_CLOSED, reason, flow);
 	else if (reason != DFW_REASON_NO_SERVER_NAME && reason != DFW_REASON_OTHER_SERVER_NAME)
-		event_flow_lapsed(config->slot, &key, flow);
+		event_flow_lapsed(config->slot, &key, flow, true);
 	/* Write the tombstone before other CPUs can see that the flow is gone. */
 	if ((is_killed && p->flags & PACKET_SHARED) ||
 	    (reason != DFW_REASON_PASSED && vport_adopts(p)))
@@ -474,9 +474,8 @@ DFW_STEP int flow_store(const struct packet *p, const struct dfw_vport_config *c
 		flow_unlock(old);
 		return VERDICT_PASS;
 	}
-	/* A new attempt continues a half-open flow, unless that was refused. */
-	if (old && (!dfw_flow_is_half_open(old) || flow_is_closed(old) ||
-		    flow_expired(config, old, p->now_ns)))
+	/* An expectation that is renewed in time does not end. */
+	if (old && (old->kind != DFW_KIND_EXPECTED || flow_expired(config, old, p->now_ns)))
 		flow_report_end(config, &entry->key, old, false);
 	r = flow_put(config, entry, old);
 	if (likely(r == 0) || r == ERRNO_EXISTS)

@@ -100,6 +100,19 @@ static bool resets_many(struct conversation *each)
 	return passes;
 }
 
+#define SCANNED_PORTS 100
+
+/* vm2 sends a datagram to this port from each of many ports. Returns how many pass. */
+static int scans(uint16_t port)
+{
+	struct conversation c = {.vm = 2, .peer = 20, .vm_port = 30000, .peer_port = port};
+	int passed = 0;
+
+	for (int i = 0; i < SCANNED_PORTS; i++, c.vm_port++)
+		passed += datagram(&c, false, 8);
+	return passed;
+}
+
 static bool is_called(int peer, int vm, uint16_t port)
 {
 	on_host_of(vm);
@@ -885,6 +898,26 @@ static void test_gaps(void)
 		CHECK(has_rows("--port 9209", "{'flows':1,'bytes':36}"));
 		CHECK(has_gaps("--since 1h", "") && enforces_everywhere(OPEN));
 		on(1);
+	}
+	TEST("so have all flows of a port scan that a quarantine or a stateless rule ends")
+	{
+		CHECK(scans(9210) == SCANNED_PORTS && does("quarantine vm2") && scans(9210) == 0);
+		CHECK(has_rows("--port 9210 --verdict allowed", "{'flows':100,'bytes':3600}"));
+		CHECK(does("unquarantine vm2") && scans(9211) == SCANNED_PORTS);
+		CHECK(enforces_everywhere("a: allow out service udp 9211 stateless\n" OPEN));
+		on(1);
+		CHECK(scans(9211) == SCANNED_PORTS);
+		CHECK(has_rows("--port 9211", "{'flows':100,'bytes':3600}"));
+		CHECK(has_gaps("--since 1h", "") && enforces_everywhere(OPEN));
+		on(1);
+	}
+	TEST("so has an unanswered SYN that a new attempt from the same port replaces")
+	{
+		struct conversation c = {.vm = 2, .peer = 20, .peer_port = 9212};
+
+		CHECK(segment(&c, false, TH_SYN, 0) && segment(&c, false, TH_SYN, 0));
+		CHECK(has_rows("--port 9212", "{'flows':2,'bytes':80}"));
+		CHECK(has_gaps("--since 1h", ""));
 	}
 	TEST("a flow log that was deleted or shortened begins later")
 	{
