@@ -671,17 +671,17 @@ static int open_flow_log(void *part)
 static void on_flow_log_event(void *part, const struct event_view *view)
 {
 	struct flow_log *log = part;
-	bool is_added = false;
+	bool is_irreplaceable = false;
 
 	if (!is_enabled(log))
 		return;
 	if (HEARS(view->event->type) & COPY_EVENTS)
 		scan_take_copy(&log->scan, view->event);
 	else if (view->event->type == DFW_EVENT_FLOW_CLOSED)
-		is_added = scan_take_end(&log->scan, view);
+		is_irreplaceable = scan_take_end(&log->scan, view);
 	else
-		is_added = scan_take_drop(&log->scan, view);
-	if (is_added)
+		is_irreplaceable = scan_take_drop(&log->scan, view);
+	if (is_irreplaceable)
 		mark_unwritten(log);
 }
 

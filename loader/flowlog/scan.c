@@ -777,7 +777,7 @@ bool scan_take_end(struct scan *scan, const struct event_view *view)
 	logged = record_of(scan, scanned, event);
 	is_new = !logged && has_missed_all_scans(scan, scanned, event);
 	if (!is_new && (!logged || logged->state == LOGGED_UNREAD || bytes <= logged->bytes))
-		return false;
+		return logged && scan->batch->first;
 	end.seen = (struct sighting){
 		.vport = scanned->vport,
 		.flow = &event->key,

@@ -48,8 +48,8 @@ bool scan_step(struct scan *scan, uint64_t end_ns);
 void scan_leaving_vport(struct scan *scan, const struct vport *vport);
 /* Adds a packet that a rule has denied. Returns false if the event is of another kind. */
 bool scan_take_drop(struct scan *scan, const struct event_view *view);
-/* Likewise for what the log lacks of a flow that a command or a new rule has ended, that has
- * expired, or whose ports a new flow has taken. */
+/* Adds what the log lacks of a flow that a command or a new rule has ended, that has expired, or
+ * whose ports a new flow has taken. Returns whether the batch may be all that is left of it. */
 bool scan_take_end(struct scan *scan, const struct event_view *view);
 /* Notes the bytes that another host's copy of a flow has brought. */
 void scan_take_copy(struct scan *scan, const struct dfw_event *event);

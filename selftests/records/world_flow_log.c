@@ -861,6 +861,28 @@ static void test_gaps(void)
 		CHECK(dfwd_restarts() && has_gaps("--since 1h", "{'reason':'events'}"));
 		CHECK(status_names("flow history*has crashed"));
 	}
+	TEST("so is a crash after a flow with unwritten bytes has left its table")
+	{
+		struct conversation killed = {.vm = 2, .peer = 20, .vm_port = 9213};
+		struct conversation expired = {.vm = 2, .peer = 20, .vm_port = 9214};
+
+		passes_days(1);
+		on(1);
+		CHECK(datagram(&killed, true, 8) && has_gaps("--since 1h", ""));
+		CHECK(datagram(&killed, true, 8));
+		passes_seconds(3);
+		CHECK(does("flow kill --vport vm2 --port 9213"));
+		passes_seconds(1);
+		CHECK(dfwd_restarts() && has_gaps("--since 1h", "{'reason':'events'}"));
+		passes_days(1);
+		on(1);
+		CHECK(datagram(&expired, true, 8) && has_gaps("--since 1h", ""));
+		CHECK(datagram(&expired, true, 8));
+		passes_seconds(55);
+		CHECK(dfwd_restarts() && has_gaps("--since 1h", "{'reason':'away'}"));
+		passes_days(1);
+		on(1);
+	}
 	TEST("a flow that is killed between two scans has all its bytes")
 	{
 		struct conversation c = {.vm = 2, .peer = 20, .vm_port = 9202};
