@@ -9,6 +9,7 @@ ipfix_moves.py judge RECORDS PCAP..    compares nfdump's records with the packet
 ipfix_moves.py history JSON PCAP..     compares the flow history with them
 """
 import collections
+import itertools
 import json
 import os
 import random
@@ -52,7 +53,9 @@ def serve():
 def talk(address, seed, stop):
     dice = random.Random(seed)
     datagrams = socket.socket(type=socket.SOCK_DGRAM)
-    streams = [socket.create_connection((address, ECHO)) for _ in range(3)]
+    # The judges tell connections apart by their ports, which the kernel might use again.
+    sources = (("", port) for port in itertools.count(dice.randrange(20000, 30000)))
+    streams = [socket.create_connection((address, ECHO), None, next(sources)) for _ in range(3)]
     while not os.path.exists(stop):
         data = bytes(dice.randrange(1, 900))
         datagrams.sendto(data, (address, dice.choice((ECHO, SINK))))
@@ -62,12 +65,13 @@ def talk(address, seed, stop):
         choice = dice.randrange(60)
         if choice == 0:
             with socket.socket() as attempt:
+                attempt.bind(next(sources))
                 attempt.connect_ex((address, CLOSED))
         elif choice <= 2 and not os.path.exists(stop + "-opening"):
             if choice == 2:  # by a reset
                 streams[-1].setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             streams.pop().close()
-            streams.append(socket.create_connection((address, ECHO)))
+            streams.append(socket.create_connection((address, ECHO), None, next(sources)))
         time.sleep(0.02)
     for stream in streams:
         stream.close()
