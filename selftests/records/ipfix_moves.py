@@ -68,6 +68,9 @@ def talk(address, seed, stop):
                 attempt.bind(next(sources))
                 attempt.connect_ex((address, CLOSED))
         elif choice <= 2 and not os.path.exists(stop + "-opening"):
+            # After a failover, only data tells the tracker which reset to trust.
+            streams[-1].sendall(data)
+            streams[-1].recv(len(data), socket.MSG_WAITALL)
             if choice == 2:  # by a reset
                 streams[-1].setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
             streams.pop().close()
