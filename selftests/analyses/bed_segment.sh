@@ -51,7 +51,8 @@ site() {
         saying vm_shell dhcp1 "ip address add 10.77.0.2/24 dev eth0" && serves_leases 100 119 &&
         starts db1 0 1 && runs_keepalived db1 200 && starts db2 0 1 && runs_keepalived db2 100 &&
         starts web1 0 1 && starts lab1 0 && has_lease lab1 0 && has_lease web1 0 &&
-        until_true 60 ipv6_of web1 01 && DB6=$(ipv6_of db1 00) && daily_work
+        until_true 60 ipv6_of web1 01 && until_true 60 ipv6_of db1 00 && DB6=$(ipv6_of db1 00) &&
+        daily_work
 }
 asks_for_lease() { saying vm_shell lab1 "udhcpc -fnq -i eth0 -s /bin/true"; }
 daily_work() {

@@ -122,7 +122,8 @@ it "the analyses know the machines outside without a daemon" in_pipeline
 
 finishes() {
     original down "$WEB" && vm_cable a 1 && opens "${VM[1]}" "$APP" 8080 &&
-        until_true 30 says b "$WEB" vport list && types "Finish a wave" &&
+        until_true 30 says b "$WEB" vport list && until_true 30 says a "moved in" wave list first &&
+        types "Finish a wave" &&
         until_true 30 says b "tags.tier *web *operator" vm show SHOP-WEB1 &&
         opens "${VM[1]}" "$APP" 8080 && says a "by-name" trace --from SHOP-WEB1 --to "$DB" ssh &&
         types Import 2 2 && printed "moved in for good: shop-web1" &&
