@@ -15,7 +15,7 @@
 #include <dfw/reason.h>
 
 #define LINE_WIDTH 70
-#define MAN_DATE   "January 8, 2027"
+#define MAN_DATE   "January 10, 2027"
 
 static void print_character(char c)
 {

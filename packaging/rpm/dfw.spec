@@ -11,7 +11,7 @@
 %{!?_unitdir:%global _unitdir /usr/lib/systemd/system}
 
 Name:          dfw
-Version:       0.9.0
+Version:       0.10.0
 Release:       1
 Summary:       Stateful firewall for the network ports of virtual machines
 License:       GPL-2.0-only

@@ -2,5 +2,5 @@
 apiVersion: v2
 name: dfw
 description: A distributed stateful firewall for pods and VMs
-version: 0.9.0
+version: 0.10.0
 kubeVersion: ">=1.30.0-0"
